@@ -30,6 +30,7 @@ export {
 export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './core/fields';
 export { figure } from './core/format';
 export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './core/json';
+export { getOrInsert, memoize, perObject } from './core/maps';
 export { mask } from './core/mask';
 export {
   REPORT_WAIT_MS,

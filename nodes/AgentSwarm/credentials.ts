@@ -1,11 +1,17 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type RedisSettings, ValidationError, withRedis, type WithRedis } from '../../src/internal';
+import {
+  perObject,
+  type RedisSettings,
+  ValidationError,
+  withRedis,
+  type WithRedis,
+} from '../../src/internal';
 import { redisOf, selectedRedisCredential } from '../shared/credentials';
 import { behaviourOf } from '../shared/versions';
 
 /** Caches the Redis settings per node run, because n8n queries its database each time a credential is read. */
-const known = new WeakMap<IExecuteFunctions, Promise<RedisSettings>>();
+const settingsOf = perObject(redisOf);
 
 /** @throws ValidationError if no credential is selected. n8n's own error would not say which credential is missing. */
 export async function redisSettings(context: IExecuteFunctions): Promise<RedisSettings> {
@@ -18,9 +24,7 @@ export async function redisSettings(context: IExecuteFunctions): Promise<RedisSe
       'Open the node and select the credential that your other Agent Swarm nodes use.',
     );
   }
-  const settings = known.get(context) ?? redisOf(context);
-  known.set(context, settings);
-  return await settings;
+  return await settingsOf(context);
 }
 
 /** @throws ValidationError if no credential is selected */

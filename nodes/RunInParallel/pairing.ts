@@ -1,5 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
+import { getOrInsert } from '../../src/internal';
 import { outputOf } from '../internals/executionRecord';
 
 /**
@@ -27,10 +28,7 @@ export function representatives(
   context: IExecuteFunctions,
   items: readonly number[],
 ): readonly number[] {
-  if (items.length <= 2) return items;
-  const found = known.get(items) ?? choose(context, items);
-  known.set(items, found);
-  return found;
+  return items.length <= 2 ? items : getOrInsert(known, items, () => choose(context, items));
 }
 
 function choose(context: IExecuteFunctions, items: readonly number[]): number[] {

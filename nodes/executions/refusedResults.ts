@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { messageOf, type RunError } from '../../src/internal';
+import { getOrInsert, messageOf, type RunError } from '../../src/internal';
 import { beforeExecutionEnd, endOf } from './executionEnd';
 import { executionKey } from '../internals/execution';
 
@@ -27,8 +27,7 @@ export function refuseResult(
 ): void {
   const key = executionKey(context);
   if (!key) return;
-  const known = refused.get(key) ?? new Map<string, Refusal>();
-  refused.set(key, known);
+  const known = getOrInsert(refused, key, () => new Map());
   const isFirst = !known.has(delivery);
   known.set(delivery, { at: Date.now(), message: messageOf(error) });
   if (!isFirst) return;

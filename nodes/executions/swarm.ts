@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { BUDGET_LABELS, DOLLAR, readDollars } from '../../src/internal';
+import { BUDGET_LABELS, DOLLAR, getOrInsert, readDollars } from '../../src/internal';
 import { executionKey } from '../internals/execution';
 import { firstCallerOf } from '../internals/executionRecord';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
@@ -21,10 +21,7 @@ const roots = new WeakMap<object, Promise<string>>();
  * name identifies the root of a fan-out that has no parent task.
  */
 export function rootExecutionOf(context: IExecuteFunctions): Promise<string> {
-  const key = executionKey(context) ?? context;
-  const root = roots.get(key) ?? findRoot(context);
-  roots.set(key, root);
-  return root;
+  return getOrInsert(roots, executionKey(context) ?? context, () => findRoot(context));
 }
 
 async function findRoot(context: IExecuteFunctions): Promise<string> {

@@ -1,11 +1,11 @@
-import { fieldsIn, ValidationError } from '../../src/internal';
+import { fieldsIn, perObject, ValidationError } from '../../src/internal';
 import type { BlockingCallback } from './langchain';
 
 /**
  * The callback that each node has added to a model's callback list. If a node supplies the same model again, this
  * identifies the stale callback to replace.
  */
-const attached = new WeakMap<unknown[], Map<string, BlockingCallback>>();
+const attachedTo = perObject(() => new Map<string, BlockingCallback>());
 
 /**
  * Adds a callback at the start of a model's callback array. If the same node added a callback earlier, replaces that
@@ -19,8 +19,7 @@ const attached = new WeakMap<unknown[], Map<string, BlockingCallback>>();
  */
 export function addCallback(model: unknown, node: string, callback: BlockingCallback): void {
   for (const list of callbackLists(model)) {
-    const byNode = attached.get(list) ?? new Map<string, BlockingCallback>();
-    attached.set(list, byNode);
+    const byNode = attachedTo(list);
     const earlier = byNode.get(node);
     const at = earlier ? list.indexOf(earlier) : -1;
     if (at >= 0) list[at] = callback;

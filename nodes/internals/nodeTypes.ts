@@ -1,5 +1,6 @@
 import type { INodeType, INodeTypes } from 'n8n-workflow';
 
+import { memoize } from '../../src/internal';
 import { undeclared } from './context';
 
 /**
@@ -17,15 +18,10 @@ export function replaceNodeTypes(
   const { workflow } = undeclared(context);
   const registry = workflow?.nodeTypes;
   if (!workflow || typeof registry?.getByNameAndVersion !== 'function') return false;
-  const known = new Map<string, Map<number | undefined, INodeType>>();
-  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) => {
-    const versions = known.get(name) ?? new Map<number | undefined, INodeType>();
-    const found = versions.get(version);
-    if (found) return found;
-    const type = replace(registry.getByNameAndVersion(name, version), name);
-    known.set(name, versions.set(version, type));
-    return type;
-  };
+  const versionsOf = memoize((name: string) =>
+    memoize((version?: number) => replace(registry.getByNameAndVersion(name, version), name)),
+  );
+  const getByNameAndVersion = (name: string, version?: number) => versionsOf(name)(version);
   const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   return Reflect.set(workflow, 'nodeTypes', value);
 }

@@ -10,6 +10,7 @@ import {
   fieldsIn,
   labelIn,
   messageOf,
+  perObject,
   readDollars,
   textIn,
   ValidationError,
@@ -99,7 +100,8 @@ interface Declaration {
  * Caches each node's evaluated Budget parameter, for other nodes that inherit the budget. The outer key is the
  * execution. The inner key combines the tenant, the task and the node name.
  */
-const evaluated = new WeakMap<object, Map<string, unknown>>();
+const evaluated = perObject(() => new Map<string, unknown>());
+const evaluatedIn = (context: Context) => evaluated(executionKey(context) ?? {});
 
 /**
  * Returns the node's own budget, followed by the budgets that it inherits from the workflow's other Rate-Limited Chat
@@ -151,13 +153,6 @@ function ownDeclaration(context: Context, itemIndex: number): Declaration {
   const read = (options?: { rawExpressions: true }): unknown =>
     context.getNodeParameter('budget', itemIndex, null, options);
   return declarationOf(read({ rawExpressions: true }), read());
-}
-
-function evaluatedIn(context: Context): Map<string, unknown> {
-  const execution = executionKey(context) ?? {};
-  const values = evaluated.get(execution) ?? new Map<string, unknown>();
-  evaluated.set(execution, values);
-  return values;
 }
 
 function inherit(

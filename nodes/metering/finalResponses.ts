@@ -1,6 +1,6 @@
 import type { IRun } from 'n8n-workflow';
 
-import { type CallNames, messageOf, type ResponseFacts } from '../../src/internal';
+import { type CallNames, getOrInsert, messageOf, type ResponseFacts } from '../../src/internal';
 import { beforeExecutionEnd } from '../executions/executionEnd';
 import { executionKey } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';
@@ -48,8 +48,7 @@ export class FinalResponses {
   callFailed(error: unknown): void {
     const execution = executionKey(this.context);
     if (!execution) return;
-    const known = failedCalls.get(execution) ?? new Set();
-    failedCalls.set(execution, known.add(messageOf(error)));
+    getOrInsert(failedCalls, execution, () => new Set()).add(messageOf(error));
   }
 
   private async ended({ data }: IRun): Promise<void> {

@@ -1,6 +1,6 @@
 import type { NodeExecutionHint } from 'n8n-workflow';
 
-import { type Amounts, DOLLAR, formatCost, formatDollars } from '../../src/internal';
+import { type Amounts, DOLLAR, formatCost, formatDollars, getOrInsert } from '../../src/internal';
 import type { MeteringPlan, RequestCounts } from '../executions/meteringPlan';
 import { afterNode, executionKey } from '../internals/execution';
 import type { ExecutionRecord } from '../internals/executionRecord';
@@ -93,11 +93,10 @@ export class RequestHints {
   private runOf(context: object, sender: string): NodeRun {
     const runs = this.runsOf(context);
     const name = runningNode(context)?.name ?? sender;
-    const run = runs.get(name) ?? {
+    const run = getOrInsert(runs, name, () => ({
       ...{ counts: noCounts(), hint: newHint(), senders: new Set<string>() },
       ...{ waiters: 0, waitingSince: 0 },
-    };
-    runs.set(name, run);
+    }));
     run.senders.add(sender);
     return run;
   }

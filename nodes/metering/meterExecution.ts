@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeType, ISupplyDataFunctions } from 'n8n-workflow';
 
-import type { RedisSettings } from '../../src/internal';
+import { getOrInsert, type RedisSettings } from '../../src/internal';
 import { isStartedByTask } from '../executions/deliveryFinder';
 import { METERING_PLAN, type MeteringPlan, planOf, storePlan } from '../executions/meteringPlan';
 import { afterExecution, canFollowExecution, executionKey, isTest } from '../internals/execution';
@@ -91,9 +91,9 @@ export async function continueMetering(
 ): Promise<void> {
   const key = executionKey(context);
   if (!key || meters.has(key) || isTest(context)) return;
-  const search = searches.get(key) ?? findMeter(context, readRedis).then(start, () => undefined);
-  searches.set(key, search);
-  await search;
+  await getOrInsert(searches, key, () =>
+    findMeter(context, readRedis).then(start, () => undefined),
+  );
 
   function start(found: ExecutionMeter | 'no credential' | undefined): void {
     // Metering needs Redis, and this node has no credential. Remove the cached lookup, so that a later node of this
@@ -145,12 +145,10 @@ const mayBeCalledByTask = (context: IExecuteFunctions): boolean =>
 const meteredTypes = new WeakMap<INodeType, INodeType>();
 
 function metered(type: INodeType, name: string): INodeType {
-  const known = meteredTypes.get(type);
-  if (known) return known;
-  const adapter = ADAPTERS.find((one) => one.matches(name, type));
-  const wrapped = adapter ? wrap(type, adapter) : type;
-  meteredTypes.set(type, wrapped);
-  return wrapped;
+  return getOrInsert(meteredTypes, type, () => {
+    const adapter = ADAPTERS.find((one) => one.matches(name, type));
+    return adapter ? wrap(type, adapter) : type;
+  });
 }
 
 function wrap(

@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { textIn } from '../../src/internal';
+import { getOrInsert, textIn } from '../../src/internal';
 import { requireValue } from '../shared/dollars';
 import type { CallTasks } from './tasksOfCall';
 
@@ -40,8 +40,7 @@ export function readTenants(
   tasks: Pick<CallTasks, 'tenant' | 'hasSeveralTenants'>,
 ): Tenants {
   const { name } = context.getNode();
-  const byModel = known.get(items) ?? new Map<string, Tenants>();
-  known.set(items, byModel);
+  const byModel = getOrInsert(known, items, () => new Map());
   const found = byModel.get(name);
   if (found) return found;
   const given = (index: number) =>

@@ -1,5 +1,7 @@
 import type { IDisplayOptions, INode } from 'n8n-workflow';
 
+import { memoize } from '../../src/internal';
+
 /**
  * All node versions, oldest first. A node keeps the version that it was created with, so a change to the behaviour or
  * the defaults of a released version needs a new version.
@@ -122,17 +124,13 @@ export type Difference = keyof typeof SINCE;
 export type Behaviour = Readonly<Record<Difference, boolean>>;
 
 /** Caches the behaviour of each version, because some operations ask once per item. */
-const behaviours = new Map<number, Behaviour>();
+const behaviourAt = memoize((version: number) =>
+  Object.fromEntries(Object.entries(SINCE).map(([name, first]) => [name, version >= first])),
+);
 
 /** Returns which differences apply to one of this package's nodes. */
 export function behaviourOf({ typeVersion }: Pick<INode, 'typeVersion'>): Behaviour {
-  const behaviour =
-    behaviours.get(typeVersion) ??
-    (Object.fromEntries(
-      Object.entries(SINCE).map(([name, first]) => [name, typeVersion >= first]),
-    ) as Behaviour);
-  behaviours.set(typeVersion, behaviour);
-  return behaviour;
+  return behaviourAt(typeVersion) as Behaviour;
 }
 
 export const versionsWith = (difference: Difference): number[] =>

@@ -1,4 +1,5 @@
 import { formatError, ValidationError } from '../core/errors';
+import { memoize } from '../core/maps';
 import type { WithRedis } from '../redis/client';
 import { parseQueueId } from '../redis/keys';
 import { type Act, MAX_LIST, replaceAct } from './auditLog';
@@ -42,7 +43,9 @@ export type Report = (isChanged: boolean, result?: object) => void;
 export class Operator {
   readonly name: string | null;
   readonly withRedis: WithRedis;
-  private readonly entries = new Map<string, Entry>();
+  private readonly entryOf = memoize(
+    (act: string, queue: string, _rateLimit?: string) => new Entry({ act, by: this.name, queue }),
+  );
 
   constructor(private readonly settings: OperatorSettings) {
     ({ name: this.name, withRedis: this.withRedis } = settings);
@@ -51,10 +54,7 @@ export class Operator {
   /** Runs an action under the audit rule. */
   async perform<T>(request: Request, action: (report: Report) => Promise<T>): Promise<T> {
     const { requiresLog, onLogError, onEntry } = this.settings;
-    const { act, queue, rate_limit: rateLimit } = request;
-    const subject = JSON.stringify([act, queue, rateLimit]);
-    const entry = this.entries.get(subject) ?? new Entry({ act, by: this.name, queue });
-    this.entries.set(subject, entry);
+    const entry = this.entryOf(request.act, request.queue, request.rate_limit);
     entry.add(request);
     entry.running += 1;
     await entry.save(this.withRedis).catch((error: unknown) => {

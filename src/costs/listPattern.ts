@@ -1,9 +1,9 @@
 import type { RE2JS as RE2JSClass } from 're2js';
 
+import { memoize } from '../core/maps';
+
 /** Returns the position of the first match in a string. */
 type Search = (text: string) => { readonly start: number; readonly end: number } | undefined;
-
-const searches = new Map<string, Search>();
 
 /**
  * Compiles a regular expression from a price list with RE2. Users can supply their own lists, and JavaScript's
@@ -11,11 +11,7 @@ const searches = new Map<string, Search>();
  *
  * @throws Error when RE2 does not support the pattern
  */
-export function listPattern(source: string): Search {
-  const search = searches.get(source) ?? compileWithExclusion(source);
-  searches.set(source, search);
-  return search;
-}
+export const listPattern: (source: string) => Search = memoize(compileWithExclusion);
 
 const EXCLUSION = '^(?!';
 

@@ -1,3 +1,4 @@
+import { memoize } from '../core/maps';
 import { currentTime, DAY_MS } from '../core/time';
 
 /*
@@ -8,23 +9,21 @@ import { currentTime, DAY_MS } from '../core/time';
 export const UTC = 'UTC';
 
 /** Formatters are cached by time zone, because creating one takes far longer than using it. */
-const formatters = new Map<string, Intl.DateTimeFormat>();
+const formatterOf = memoize(
+  (timeZone: string) =>
+    new Intl.DateTimeFormat('en', { timeZone, year: 'numeric', month: '2-digit', day: '2-digit' }),
+);
 
 /** @throws RangeError for an unknown time zone */
 export function dayIn(timeZone: string, now = currentTime()): string {
-  const formatter =
-    formatters.get(timeZone) ??
-    new Intl.DateTimeFormat('en', { timeZone, year: 'numeric', month: '2-digit', day: '2-digit' });
-  formatters.set(timeZone, formatter);
-  const parts = formatter.formatToParts(now);
+  const parts = formatterOf(timeZone).formatToParts(now);
   const part = (name: string) => parts.find(({ type }) => type === name)?.value;
   return `${part('year')}-${part('month')}-${part('day')}`;
 }
 
 export function isTimeZone(name: string): boolean {
-  if (formatters.has(name)) return true;
   try {
-    dayIn(name);
+    formatterOf(name);
     return true;
   } catch {
     return false;
@@ -61,19 +60,11 @@ const QUARTER_HOUR_MS = 15 * 60_000;
 /** UTC offsets range from -12 to +14 hours, in steps of 15 minutes. */
 const MAX_OFFSET_QUARTERS = 14 * 4;
 
-/** Memoises `endOf`, which takes seven date conversions and is called twice for every request that has a budget. */
-const knownEnds = new Map<string, number>();
-
 /**
  * Returns the end of a day or month in a time zone, as Unix time in ms. Handles zones in which daylight saving time
- * skips midnight.
+ * skips midnight. Memoised, because it takes seven date conversions and is called twice for every request with a budget.
  */
-export function endOf(period: string, timeZone: string): number {
-  const name = `${period} ${timeZone}`;
-  const end = knownEnds.get(name) ?? searchEnd(period, timeZone);
-  knownEnds.set(name, end);
-  return end;
-}
+export const endOf: (period: string, timeZone: string) => number = memoize(searchEnd);
 
 function searchEnd(period: string, timeZone: string): number {
   const next = period === monthOf(period) ? `${addMonths(period, 1)}-01` : addDays(period, 1);

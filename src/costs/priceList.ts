@@ -1,6 +1,7 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
 import { firstIn } from '../core/fields';
+import { getOrInsert, setNewest } from '../core/maps';
 import {
   COMPATIBLE,
   hostOf,
@@ -148,14 +149,10 @@ const knownEntries = new WeakMap<PriceList, Map<string, ListEntry | undefined>>(
 const MAX_KNOWN_ENTRIES = 1000;
 
 function knownEntryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {
-  const known = knownEntries.get(list) ?? new Map<string, ListEntry | undefined>();
-  knownEntries.set(list, known);
+  const known = getOrInsert(knownEntries, list, () => new Map());
   const key = JSON.stringify([endpoint.provider, endpoint.address, name]);
   if (known.has(key)) return known.get(key);
-  if (known.size >= MAX_KNOWN_ENTRIES) known.clear();
-  const entry = entryIn(list, endpoint, name);
-  known.set(key, entry);
-  return entry;
+  return setNewest(known, key, entryIn(list, endpoint, name), MAX_KNOWN_ENTRIES);
 }
 
 function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {

@@ -1,3 +1,4 @@
+import { perObject } from '../core/maps';
 import type { RedisClient } from '../redis/client';
 
 /** How long a cached value is used before it is read from Redis again, in ms. */
@@ -11,13 +12,13 @@ interface Cached<T> {
 
 /** An in-process cache for rarely changing Redis values, which saves a round trip per LLM request. */
 export class RedisCache<T> {
-  private readonly clients = new WeakMap<RedisClient, Map<string, Cached<T>>>();
+  private readonly valuesOf = perObject(() => new Map<string, Cached<T>>());
 
   /** Makes the next `get` read from Redis. */
   expire(redis: RedisClient, key: string): void {
-    const values = this.clients.get(redis);
-    const cached = values?.get(key);
-    if (cached) values?.set(key, { ...cached, readAt: -Infinity });
+    const values = this.valuesOf(redis);
+    const cached = values.get(key);
+    if (cached) values.set(key, { ...cached, readAt: -Infinity });
   }
 
   /**
@@ -27,8 +28,7 @@ export class RedisCache<T> {
    * @throws the error from `read`, if there is no previous value
    */
   get(redis: RedisClient, key: string, read: (previous: T | undefined) => Promise<T>): Promise<T> {
-    const values = this.clients.get(redis) ?? new Map<string, Cached<T>>();
-    this.clients.set(redis, values);
+    const values = this.valuesOf(redis);
     const cached = values.get(key);
     if (cached && performance.now() - cached.readAt < REFRESH_MS) return cached.value;
     const refresh = async () => {

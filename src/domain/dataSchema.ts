@@ -2,6 +2,7 @@ import { z } from 'zod/v4';
 
 import { formatError, messageOf, ValidationError } from '../core/errors';
 import { isObject, type Json, type JsonObject } from '../core/json';
+import { setNewest } from '../core/maps';
 import type * as Compiler from './jsonSchema/compile';
 import { ASSERT_FORMATS } from './jsonSchema/keywords';
 import { SchemaError } from './jsonSchema/problem';
@@ -96,11 +97,7 @@ function compiled(schema: JsonObject, field: string): Compiler.CompiledSchema {
   try {
     const json = JSON.stringify(schema);
     const result = cache.get(json) ?? compile(JSON.parse(json) as JsonObject);
-    cache.delete(json);
-    cache.set(json, result);
-    const [oldest] = cache.keys();
-    if (cache.size > MAX_CACHED && oldest !== undefined) cache.delete(oldest);
-    return result;
+    return setNewest(cache, json, result, MAX_CACHED);
   } catch (error) {
     const cause = isStackOverflow(error) ? 'it is nested too deeply' : messageOf(error);
     const hint = error instanceof SchemaError ? error.hint : 'Correct the JSON Schema.';

@@ -1,4 +1,5 @@
 import { type Job, type JobContext, Jobs } from '../core/jobs';
+import { getOrInsert } from '../core/maps';
 import { GROUP_TTL_MS } from '../domain/groups';
 import { recordResumer, RESUMER_HEARTBEAT_MS } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
@@ -33,8 +34,7 @@ const shared = new WeakMap<RedisClient, Map<string, Shared>>();
  */
 export function installationJob(options: InstallationOptions): Job {
   const { redis, queueId, deliver, checkSuspended } = options;
-  const all = shared.get(redis) ?? new Map<string, Shared>();
-  shared.set(redis, all);
+  const all = getOrInsert(shared, redis, () => new Map());
   return {
     run: async () => all.get(queueId)?.jobs.request('closedGroups'),
     subscribe({ report }) {

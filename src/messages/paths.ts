@@ -1,12 +1,10 @@
 import { ownValueAt } from '../core/fields';
 import type { JsonObject } from '../core/json';
+import { memoize } from '../core/maps';
 import type { Delivery } from '../domain/message';
 import { type Location, parsePath } from '../domain/messagePath';
 import { HEADER } from '../domain/names';
 import { ORIGINAL } from './runData';
-
-/** Cache of parsed paths. It needs no limit, because paths come only from settings. */
-const parsed = new Map<string, readonly Location[]>();
 
 /**
  * Returns the string or number at a path such as `data.order.id`, `headers.id` or `correlation_id`, as a string. An
@@ -21,14 +19,11 @@ export function valueAt(path: string, delivery: Delivery, data: JsonObject): str
   return undefined;
 }
 
-function locationsOf(path: string): readonly Location[] {
-  const known = parsed.get(path);
-  if (known) return known;
+/** The cache needs no limit, because paths come only from settings. */
+const locationsOf = memoize((path: string): readonly Location[] => {
   const result = parsePath(path);
-  const locations = result.kind === 'path' ? result.locations : [];
-  parsed.set(path, locations);
-  return locations;
-}
+  return result.kind === 'path' ? result.locations : [];
+});
 
 function read(location: Location, delivery: Delivery, data: JsonObject): unknown {
   const { headers, properties, routingKey } = delivery;

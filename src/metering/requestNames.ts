@@ -1,4 +1,5 @@
 import { sha256 } from '../core/json';
+import { setNewest } from '../core/maps';
 import { type CallNames, TIMED_PREFIX } from '../costs/responseCache';
 import type { LiveToken } from '../domain/task';
 import { AttemptValues, type CurrentAttempt } from './attemptValues';
@@ -104,9 +105,6 @@ function numbered({ queueId, key, fence }: LiveToken, content: string): string {
   const counts = countsByRun.get(run) ?? new Map<string, number>();
   const count = (counts.get(hash) ?? 0) + 1;
   counts.set(hash, count);
-  countsByRun.delete(run);
-  countsByRun.set(run, counts);
-  const [oldest] = countsByRun.keys();
-  if (countsByRun.size > MAX_RUNS && oldest !== undefined) countsByRun.delete(oldest);
+  setNewest(countsByRun, run, counts, MAX_RUNS);
   return `${hash}:${count}`;
 }

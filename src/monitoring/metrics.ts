@@ -1,4 +1,5 @@
 import { sum } from '../core/format';
+import { getOrInsert } from '../core/maps';
 import { DOLLAR } from '../domain/usage';
 import { TIME_BOUNDS_MS } from '../domain/task';
 import { checkProblems, PROBLEM_TYPES, PROBLEMS } from './problems/catalog';
@@ -298,12 +299,10 @@ export class MetricsPage {
   }
 
   private linesOf(name: string, help: string, type: string): string[] {
-    const lines = this.metrics.get(name) ?? [
+    return getOrInsert(this.metrics, name, () => [
       `# HELP ${PREFIX}${name} ${help}`,
       `# TYPE ${PREFIX}${name} ${type}`,
-    ];
-    this.metrics.set(name, lines);
-    return lines;
+    ]);
   }
 }
 

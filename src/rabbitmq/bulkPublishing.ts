@@ -1,4 +1,5 @@
 import { RejectedError, UnavailableError, ValidationError, wasNotSent } from '../core/errors';
+import { getOrInsert } from '../core/maps';
 import type { Publisher } from '../domain/message';
 
 /** A publisher that can also check and prepare the destination. */
@@ -55,19 +56,16 @@ export class KnownExchanges {
    */
   async check(name: string): Promise<void> {
     if (name === '') return;
-    let check = this.checks.get(name);
-    if (!check) {
-      check = this.publisher.checkExchange(name).catch((error: unknown) => {
+    await getOrInsert(this.checks, name, () =>
+      this.publisher.checkExchange(name).catch((error: unknown) => {
         if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
         const hint =
           'Correct Exchange, or create the exchange, for example by publishing a workflow whose trigger binds to it.';
         throw new RejectedError(error.code, `The exchange "${name}" does not exist.`, hint, {
           cause: error,
         });
-      });
-      this.checks.set(name, check);
-    }
-    await check;
+      }),
+    );
   }
 }
 
@@ -102,12 +100,8 @@ export class QueueLengthLimit {
         'Send to a queue, or remove this option.',
       );
     }
-    let reading = capacities.get(queue);
-    if (!reading) {
-      reading = lengths.depth(queue).then((depth) => ({ left: max - depth }));
-      capacities.set(queue, reading);
-    }
-    const capacity = await reading;
+    const read = async () => ({ left: max - (await lengths.depth(queue)) });
+    const capacity = await getOrInsert(capacities, queue, read);
     if (capacity.left <= 0) {
       throw new UnavailableError(
         'queue_full',

@@ -1,5 +1,6 @@
 import type { Channel } from 'amqplib';
 
+import { getOrInsert } from '../core/maps';
 import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import { type BrokerConnection, type Model, openChannel } from './connection';
 import { check, type Declaration } from './declare';
@@ -43,8 +44,7 @@ export async function findMissing<R extends Resource>(
   maxAgeMs: number,
 ): Promise<R[]> {
   const model = await connection.whenUp();
-  const known = probes.get(model) ?? new Map<string, Probe>();
-  probes.set(model, known);
+  const known = getOrInsert(probes, model, () => new Map());
   let channel: Channel | undefined;
   const ask = async (resource: Resource, probe: () => Probe) => {
     channel ??= await openChannel(model);

@@ -7,6 +7,7 @@ import {
 } from 'amqplib';
 
 import { type AgentSwarmError, messageOf, RejectedError, UnavailableError } from '../core/errors';
+import { getOrInsert } from '../core/maps';
 import type { Outgoing, Publisher } from '../domain/message';
 import { laneOf } from '../domain/names';
 import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
@@ -236,10 +237,8 @@ export class ConfirmingPublisher implements Publisher {
       const channel = await ExchangeChannel.open(model, this.connection, this.waitMs, onEnd);
       this.channels.set(exchange, channel);
     };
-    const opening =
-      this.opening.get(exchange) ?? open().finally(() => this.opening.delete(exchange));
-    this.opening.set(exchange, opening);
-    await opening;
+    const forget = () => this.opening.delete(exchange);
+    await getOrInsert(this.opening, exchange, () => open().finally(forget));
   }
 
   /** Applies a timeout, because RabbitMQ does not respond at all while it is blocking publishers or is frozen. */

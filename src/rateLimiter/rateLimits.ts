@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import { memoize } from '../core/maps';
 import type { LimitsOwner, ModelNode, ModelOwner, OwnedLimits } from '../domain/limitOwners';
 import {
   type Amount,
@@ -170,7 +171,10 @@ export class RateLimits {
   /** The declarations that have not reached Redis yet, by rate limit name and node ID. */
   private readonly declared = new Map<string, Map<string, Declaration>>();
   private readonly recorded = new Map<string, { at: number; version: unknown }>();
-  private readonly batchers = new Map<string, Batcher<Ask, ReserveResult>>();
+  private readonly batcherOf = memoize(
+    (name: string) =>
+      new Batcher((asks: readonly Ask[]) => this.reserveAll(name, asks), MAX_PER_SCRIPT),
+  );
 
   constructor(private readonly redis: RateLimitRedis) {}
 
@@ -295,12 +299,7 @@ export class RateLimits {
    * reservation.
    */
   async reserve(name: string, ask: AskOptions): Promise<ReserveResult> {
-    const entry = readSettings(askSchema, ask);
-    const batcher =
-      this.batchers.get(name) ??
-      new Batcher<Ask, ReserveResult>((asks) => this.reserveAll(name, asks), MAX_PER_SCRIPT);
-    this.batchers.set(name, batcher);
-    const result = await batcher.call(entry);
+    const result = await this.batcherOf(name).call(readSettings(askSchema, ask));
     if (result.kind !== 'unknown' && !this.seen.has(name)) {
       this.seen.add(name);
       // The metrics hash may be missing, and scripts must not create it, so create it in the background.

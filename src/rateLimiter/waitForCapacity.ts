@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import { getOrInsert, perObject } from '../core/maps';
 import type { LimitsOwner } from '../domain/limitOwners';
 import {
   type Ask,
@@ -53,22 +54,16 @@ const rateLimiters = new Map<string, RateLimiter>();
  * Returns the shared rate limiter for these settings. It connects to Redis lazily, through the shared connection pool.
  */
 export function rateLimiterFor(settings: RedisSettings): RateLimiter {
-  const name = poolNameOf(settings);
-  const known = rateLimiters.get(name);
-  if (known) return known;
-  const redis: RateLimitRedis = {
-    keys: new Keys(settings.prefix),
-    run: (script, keys, args) => withRedis(settings, (open) => open.run(script, keys, args)),
-    ask: (operation) => withRedis(settings, (open) => open.ask(operation)),
-  };
-  const rateLimits = new RateLimits(redis);
-  // Renewal errors are ignored: at worst the reservation expires, and the reserved amount is charged.
-  const rateLimiter = {
-    rateLimits,
-    reservations: reservationRenewer(rateLimits, () => undefined),
-  };
-  rateLimiters.set(name, rateLimiter);
-  return rateLimiter;
+  return getOrInsert(rateLimiters, poolNameOf(settings), () => {
+    const redis: RateLimitRedis = {
+      keys: new Keys(settings.prefix),
+      run: (script, keys, args) => withRedis(settings, (open) => open.run(script, keys, args)),
+      ask: (operation) => withRedis(settings, (open) => open.ask(operation)),
+    };
+    const rateLimits = new RateLimits(redis);
+    // Renewal errors are ignored: at worst the reservation expires, and the reserved amount is charged.
+    return { rateLimits, reservations: reservationRenewer(rateLimits, () => undefined) };
+  });
 }
 
 export interface WaitForReservationOptions {
@@ -174,15 +169,9 @@ class WaitQueue {
   }
 }
 
-const waitQueues = new WeakMap<RateLimits, Map<string, WaitQueue>>();
-
-function waitQueueOf(rateLimits: RateLimits, rateLimit: string): WaitQueue {
-  const queues = waitQueues.get(rateLimits) ?? new Map<string, WaitQueue>();
-  waitQueues.set(rateLimits, queues);
-  const queue = queues.get(rateLimit) ?? new WaitQueue();
-  queues.set(rateLimit, queue);
-  return queue;
-}
+const waitQueuesOf = perObject(() => new Map<string, WaitQueue>());
+const waitQueueOf = (rateLimits: RateLimits, rateLimit: string): WaitQueue =>
+  getOrInsert(waitQueuesOf(rateLimits), rateLimit, () => new WaitQueue());
 
 /**
  * Waits until the rate limit grants a reservation, retrying while Redis is unavailable.

@@ -4,6 +4,7 @@ import { Cluster, Redis } from 'ioredis';
 
 import { CredentialRefresher } from '../core/credentialRefresher';
 import type { AgentSwarmError } from '../core/errors';
+import { memoize, perObject } from '../core/maps';
 import { ClosedError, sleep, withTimeout } from '../core/retryWhileUnavailable';
 import type { RedisSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
@@ -63,8 +64,6 @@ export class RedisClient {
   readonly client: RedisConnection;
   private readonly state: ConnectionState;
   readonly credentials: CredentialRefresher<RedisSettings>;
-  /** The ioredis commands defined so far, keyed by Lua source. */
-  private readonly commands = new Map<string, Command>();
   private subscriber: Subscriber | undefined;
   private closed = false;
 
@@ -115,7 +114,7 @@ export class RedisClient {
     keys: readonly string[],
     args: readonly ScriptArgument[],
   ): Promise<unknown> {
-    const command = this.commandOf(script);
+    const command = this.commandOf(script.lua);
     const call = () => this.ask(() => command.call(this.client, keys.length, keys, args));
     return script.each || keys.length < 2 ? await call() : await retryWhileMigrating(call);
   }
@@ -160,15 +159,11 @@ export class RedisClient {
   }
 
   /** Returns the ioredis command for a script. It is named by a hash of the source, since script names may collide. */
-  private commandOf({ lua }: Script): Command {
-    const known = this.commands.get(lua);
-    if (known) return known;
+  private readonly commandOf = memoize((lua: string): Command => {
     const name = `script-${sha256(lua)}`;
     this.client.defineCommand(name, { lua });
-    const command = (this.client as unknown as Record<string, Command>)[name] as Command;
-    this.commands.set(lua, command);
-    return command;
-  }
+    return (this.client as unknown as Record<string, Command>)[name] as Command;
+  });
 
   private async connect(): Promise<void> {
     await this.state.firstAttempt();
@@ -213,17 +208,10 @@ async function retryWhileMigrating<T>(call: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Caches the results of `poolNameOf`, which is called with the same settings object for every Redis command of an
- * execution.
+ * Returns the connection pool key: a hash that is equal for equal settings and does not reveal the password. Cached,
+ * because every Redis command of an execution passes the same settings object.
  */
-const poolNames = new WeakMap<RedisSettings, string>();
-
-/** Returns the connection pool key: a hash that is equal for equal settings and does not reveal the password. */
-export function poolNameOf(settings: RedisSettings): string {
-  const name = poolNames.get(settings) ?? sha256(JSON.stringify(settings));
-  poolNames.set(settings, name);
-  return name;
-}
+export const poolNameOf = perObject((settings: RedisSettings) => sha256(JSON.stringify(settings)));
 
 const pool = new SharedPool<RedisSettings, RedisClient>({
   name: poolNameOf,

@@ -1,5 +1,6 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 
+import { perObject } from '../core/maps';
 import type { Delivery, Outgoing } from '../domain/message';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import {
@@ -174,11 +175,5 @@ export class Signer {
   }
 }
 
-const signers = new WeakMap<RedisClient, Signer>();
-
 /** Returns the shared `Signer` of a Redis client, creating it on first use. */
-export function signerOf(redis: RedisClient): Signer {
-  const signer = signers.get(redis) ?? new Signer(redis);
-  signers.set(redis, signer);
-  return signer;
-}
+export const signerOf = perObject((redis: RedisClient): Signer => new Signer(redis));

@@ -1,3 +1,4 @@
+import { memoize } from '../core/maps';
 import type { RegisteredChild } from '../groups/children';
 import type { RedisClient } from '../redis/client';
 import type { Scope } from './children';
@@ -104,13 +105,12 @@ export async function swarmNames(
   withInput: boolean,
 ): Promise<Map<string, string>> {
   const names = new Map<string, string>();
-  const oldest = new Map<string | undefined, Promise<GroupHead | undefined>>();
+  const oldestOf = memoize((swarm: string) => oldestGroupOf(redis, swarm));
   const readName = async (id: string) => {
     const head = await readGroupHead(redis, id);
     if (!head) return;
     const swarm = head.lineage?.swarm;
-    if (swarm && !oldest.has(swarm)) oldest.set(swarm, oldestGroupOf(redis, swarm));
-    names.set(id, swarmName((await oldest.get(swarm)) ?? head, withInput));
+    names.set(id, swarmName((swarm && (await oldestOf(swarm))) || head, withInput));
   };
   await Promise.all([...new Set(groups)].map(readName));
   return names;

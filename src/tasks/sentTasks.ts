@@ -1,4 +1,5 @@
 import { ValidationError } from '../core/errors';
+import { getOrInsert } from '../core/maps';
 import { currentTime, DAY_MS } from '../core/time';
 import type { RegisteredChild } from '../groups/children';
 import {
@@ -80,9 +81,7 @@ export class SentTasks {
     const queue = task.queue ?? (await queueOfChild(redis, task));
     if (queue === undefined) return await this.routedQueueOf(redis, task, vhost);
     const name = JSON.stringify([queue, vhost]);
-    const found = this.named.get(name) ?? registeredQueue(redis, queue, vhost);
-    this.named.set(name, found);
-    return await found;
+    return await getOrInsert(this.named, name, () => registeredQueue(redis, queue, vhost));
   }
 
   private async routedQueueOf(redis: RedisClient, task: SentTask, vhost: string | undefined) {

@@ -1,4 +1,4 @@
-import { fieldsIn, ParsedResponses, textOfContent } from '../../../src/internal';
+import { fieldsIn, getOrInsert, ParsedResponses, textOfContent } from '../../../src/internal';
 import { executionKey } from '../../internals/execution';
 import { parentContext } from '../../internals/subNode';
 import { runningNode } from '../../internals/workflowNodes';
@@ -36,8 +36,7 @@ export const outputParserAdapter: Adapter = {
     if (!key || typeof parse !== 'function' || !meter.plan.reusesResponses) return supplied;
     if (!AGENT.test(parentContext(context).getNode().type)) return supplied;
     const responses = parsedResponsesOf(context) ?? new ParsedResponses();
-    const byNode = byExecution.get(key) ?? new Map<string | undefined, ParsedResponses>();
-    byExecution.set(key, byNode.set(runningNode(context)?.name, responses));
+    getOrInsert(byExecution, key, () => new Map()).set(runningNode(context)?.name, responses);
     const parser = supplied.response as object;
     Reflect.set(parser, 'parse', (text: unknown, ...rest: unknown[]) => {
       const run = () => Reflect.apply(parse, parser, [text, ...rest]) as Promise<unknown>;

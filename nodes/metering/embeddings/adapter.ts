@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-import { fieldsIn } from '../../../src/internal';
+import { fieldsIn, perObject } from '../../../src/internal';
 import { markMetered } from '../../executions/meteredRuns';
 import {
   identifyEmbeddings,
@@ -23,14 +23,8 @@ const callers = new AsyncLocalStorage<object | undefined>();
  * The metered embeddings model most recently supplied to each vector store, by execution and then by the store's node
  * name.
  */
-const suppliedModels = new WeakMap<object, Map<string, object>>();
-
-function modelsByStore(context: object): Map<string, object> {
-  const key = executionKey(context) ?? {};
-  const models = suppliedModels.get(key) ?? new Map<string, object>();
-  suppliedModels.set(key, models);
-  return models;
-}
+const suppliedModels = perObject(() => new Map<string, object>());
+const modelsByStore = (context: object) => suppliedModels(executionKey(context) ?? {});
 
 /** Meters every embeddings sub-node, regardless of which vector store uses it. */
 export const embeddingsAdapter: Adapter = {

@@ -1,6 +1,7 @@
 import {
   fieldsIn,
   firstIn,
+  getOrInsert,
   isLlmRequest,
   isProviderCredential,
   isProviderHost,
@@ -180,16 +181,13 @@ export class HttpRun {
     // input item is the tool call itself.
     const isTraced = this.meter.plan.tasks.length > 1 && !TOOL.test(this.context.getNode().type);
     const index = isTraced ? itemIndex : undefined;
-    const payer =
-      this.payers.get(index) ??
-      this.meter.open(this.context, index).then(async (meter) => {
-        const requests = new NodeRequests(meter);
-        this.opened.push({ meter, requests });
-        if (this.isClosed) await requests.close();
-        return { meter, requests };
-      });
-    this.payers.set(index, payer);
-    return payer;
+    return getOrInsert(this.payers, index, async () => {
+      const meter = await this.meter.open(this.context, index);
+      const requests = new NodeRequests(meter);
+      this.opened.push({ meter, requests });
+      if (this.isClosed) await requests.close();
+      return { meter, requests };
+    });
   }
 
   /**

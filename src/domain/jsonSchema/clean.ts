@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../core/json';
+import { getOrInsert } from '../../core/maps';
 import { defaultOf, rulesOf } from './cleaningRules';
 import { convert, hasType } from './convert';
 import { valueAt } from './keywords';
@@ -35,8 +36,7 @@ export class Cleaner {
   private clean(schema: Json | undefined, given: Json, isOnly = false): Json {
     if (!isObject(schema)) return given;
     if (isOnly || typeof given !== 'object') return this.apply(schema, given, isOnly);
-    const known = this.memo.get(schema) ?? new Map<Json, Json>();
-    this.memo.set(schema, known);
+    const known = getOrInsert(this.memo, schema, () => new Map());
     const cleaned = known.get(given) ?? this.apply(schema, given, false);
     known.set(given, cleaned).set(cleaned, cleaned);
     return cleaned;

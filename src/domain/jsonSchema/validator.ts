@@ -4,6 +4,7 @@ import draft7 from 'ajv/dist/refs/json-schema-draft-07.json';
 import { canonicalize } from 'json-canonicalize';
 
 import type { Json } from '../../core/json';
+import { getOrInsert } from '../../core/maps';
 import { describeData, describeSchema, mostSpecific } from './describe';
 import { ALL_FORMATS, BASIC_FORMATS } from './formats';
 import { MEMOIZED_REF, type NormalizedSchema, ROOT } from './normalize';
@@ -72,8 +73,7 @@ export class Validator {
   private addKeywords(): void {
     // Without memoisation, a recursive schema with alternatives takes time exponential in the depth of the data.
     const followReference: SchemaValidateFunction = (name: string, data: Json, _parent, place) => {
-      const known = this.memo.get(name) ?? new Map<unknown, ErrorObject | null>();
-      this.memo.set(name, known);
+      const known = getOrInsert(this.memo, name, () => new Map());
       let error = known.get(data);
       if (error === undefined) {
         const validate = this.ajv.getSchema(name) as ValidateFunction;

@@ -6,6 +6,7 @@ import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
 import { sha256 } from '../../core/json';
+import { setNewest } from '../../core/maps';
 import { truncate } from '../../core/text';
 import { familyOf, readProxies, type SignIn } from './proxies';
 
@@ -117,13 +118,8 @@ export class Sessions {
     if (!mayAct && !isSame(secret, viewer)) {
       const count = before && now - before.at < FORGET_MS ? before.count + 1 : 1;
       const waitMs = count > FREE_GUESSES ? 1000 * 2 ** (count - FREE_GUESSES) : 0;
-      // Delete and reinsert the entry to keep the map in order of last failure, so that the oldest entry is evicted
-      // first.
-      this.failures.delete(from);
-      const [oldest] = this.failures.keys();
-      if (this.failures.size >= MAX_ADDRESSES && oldest !== undefined) this.failures.delete(oldest);
       const blockedUntil = now + Math.min(waitMs, MAX_WAIT_MS);
-      this.failures.set(from, { count, at: now, blockedUntil });
+      setNewest(this.failures, from, { count, at: now, blockedUntil }, MAX_ADDRESSES);
       return 'wrong';
     }
     // Only a full-access login consumes the one-time token. A read-only login leaves it valid.

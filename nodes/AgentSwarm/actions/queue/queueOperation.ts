@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { type Operator, queueIdOfQueue, ValidationError } from '../../../../src/internal';
+import { memoize, type Operator, queueIdOfQueue, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';
@@ -32,20 +32,16 @@ export function queueOperation(
     ...operation,
     fields,
     prepare({ values, operator }, withRedis) {
-      const results = new Map<string, Promise<IDataObject>>();
-      const act = async (queue: string, vhost: string | undefined) => {
+      const actOnce = memoize(async (queue: string, vhost: string | undefined) => {
         const queueId = await withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
         return (await operation.act(operator, queueId)).json;
-      };
+      });
       return async (index) => {
         const { queue, options } = values(index);
         if (queue === undefined) {
           throw new ValidationError('Queue', 'is empty', 'Choose the queue of a trigger.');
         }
-        const name = JSON.stringify([queue, options.vhost]);
-        const result = results.get(name) ?? act(queue, options.vhost);
-        results.set(name, result);
-        return { json: { queue, ...(await result) } };
+        return { json: { queue, ...(await actOnce(queue, options.vhost)) } };
       };
     },
   });

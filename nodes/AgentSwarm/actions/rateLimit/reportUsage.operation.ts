@@ -5,6 +5,7 @@ import {
   DOLLAR,
   invalidValue,
   isBlank,
+  perObject,
   rateLimiterFor,
   readDollars,
   readReservation,
@@ -172,7 +173,7 @@ export const reportUsageOperation = itemOperation({
   },
 });
 
-const bookedByRun = new WeakMap<object, Map<number, BookedReport>>();
+const bookedIn = perObject(() => new Map<number, BookedReport>());
 
 /**
  * Returns the costs that this node run has already recorded, by item index. This prevents double charging when n8n's
@@ -182,10 +183,7 @@ const bookedByRun = new WeakMap<object, Map<number, BookedReport>>();
  * mistaken for a retry.
  */
 function bookedBy(context: IExecuteFunctions): Map<number, BookedReport> {
-  const run = (!isTool(context) && context.getExecuteData?.()) || {};
-  const booked = bookedByRun.get(run) ?? new Map<number, BookedReport>();
-  bookedByRun.set(run, booked);
-  return booked;
+  return bookedIn((!isTool(context) && context.getExecuteData?.()) || {});
 }
 
 function usedOf(item: Values): Used {

@@ -1,6 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import {
+  getOrInsert,
   type LiveToken,
   type NodeOutcome,
   reportOutcomeWithRetry,
@@ -74,11 +75,9 @@ export function taskOperation<F extends Form, O extends Form, T>(
         const value = await read(index, delivery);
         const token = await tokenIn(context, delivery, withRedis);
         if (token.test) return { ...operation.preview(value), test: true };
-        const report =
-          reports.get(delivery) ??
-          operation.report(withRedis, token, value, context.getExecutionCancelSignal(), warn);
-        reports.set(delivery, report);
-        return await report;
+        return await getOrInsert(reports, delivery, () =>
+          operation.report(withRedis, token, value, context.getExecutionCancelSignal(), warn),
+        );
       };
     },
   });

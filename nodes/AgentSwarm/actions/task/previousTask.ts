@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { type KeyScope, type SentTask, ValidationError } from '../../../../src/internal';
+import { type KeyScope, perObject, type SentTask, ValidationError } from '../../../../src/internal';
 import { isTool } from '../../../internals/execution';
 import { type Ancestor, nearestAncestor } from '../../../internals/itemLineage';
 import type { Read } from '../../../shared/parameters';
@@ -71,7 +71,7 @@ export function previousTaskReader(
   };
 }
 
-const keysByRun = new WeakMap<object, ReadonlySet<unknown>>();
+const keysIn = perObject((run: Ancestor['siblings']) => new Set(run.map(({ json }) => json.key)));
 
 /**
  * Returns whether the input item refers to a different task than the upstream item it is paired with. This happens if a
@@ -79,9 +79,7 @@ const keysByRun = new WeakMap<object, ReadonlySet<unknown>>();
  */
 function namesAnotherTask(item: IDataObject, { json, siblings }: Ancestor): boolean {
   if (item.key === undefined || item.key === json.key) return false;
-  const keys = keysByRun.get(siblings) ?? new Set(siblings.map((one) => one.json.key));
-  keysByRun.set(siblings, keys);
-  return 'task_id' in item || 'queue' in item || keys.has(item.key);
+  return 'task_id' in item || 'queue' in item || keysIn(siblings).has(item.key);
 }
 
 /**

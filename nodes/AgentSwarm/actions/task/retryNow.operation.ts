@@ -1,6 +1,7 @@
 import {
   isReleased,
   keyToRetry,
+  memoize,
   parseQueueId,
   RETRY_VERDICTS,
   retryTasks,
@@ -28,18 +29,17 @@ export const retryNowOperation = itemOperation({
   prepare(run, withRedis) {
     const target = readTarget(run, withRedis, tokenIn);
     const { returnsQueue } = behaviourOf(run.context.getNode());
-    /** The request for each task, so that two items for the same task do not start two attempts. */
-    const requests = new Map<string, ReturnType<typeof retryTasks>>();
+    // Two items for the same task must not start two attempts.
+    const retryOnce = memoize((queueId: string, key: string) =>
+      retryTasks(run.operator, queueId, [key]),
+    );
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return outputOf(null, 'not_retrying');
       if (task.kind === 'unknown_task') return outputOf(null, 'unknown');
       const { queueId } = task;
       const key = keyToRetry(task);
-      const name = JSON.stringify([queueId, key]);
-      const request = requests.get(name) ?? retryTasks(run.operator, queueId, [key]);
-      requests.set(name, request);
-      const verdict = (await request).verdicts.get(key) ?? 'unknown';
+      const verdict = (await retryOnce(queueId, key)).verdicts.get(key) ?? 'unknown';
       const { json } = outputOf(
         key,
         verdict === 'unknown' && task.queued ? 'not_retrying' : verdict,

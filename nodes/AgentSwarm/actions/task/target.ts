@@ -5,6 +5,7 @@ import {
   isKnown,
   locate,
   type Located,
+  memoize,
   type NameKind,
   type NameQuery,
   queueIdOfQueue,
@@ -116,13 +117,9 @@ export function readTarget(
   withRedis: WithRedis,
   read: typeof tokenIn = genuineToken,
 ): ForItem<TargetTask | 'test'> {
-  const queueIds = new Map<string, Promise<string>>();
-  const queueIdOf = (queue: string, vhost: string | undefined) => {
-    const name = JSON.stringify([queue, vhost]);
-    const known = queueIds.get(name) ?? withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
-    queueIds.set(name, known);
-    return known;
-  };
+  const queueIdOf = memoize((queue: string, vhost: string | undefined) =>
+    withRedis((redis) => queueIdOfQueue(redis, queue, vhost)),
+  );
   const find = (query: NameQuery) => withRedis((redis) => locate(redis, query));
   const isChange = read !== genuineToken;
   const previous = readPrevious(context, withRedis, isChange);

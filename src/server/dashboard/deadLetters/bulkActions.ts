@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { discardDeadLetters, replayDeadLetters } from '../../../actions/deadLetters';
 import type { Operator } from '../../../actions/operator';
 import { formatError } from '../../../core/errors';
+import { setNewest } from '../../../core/maps';
 import { browse, type DeadLetterFilter } from '../../../deadLetters/browse';
 import type { DeadLetterQueue, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import type { Selection } from './selection';
@@ -86,9 +87,7 @@ export class BulkActions {
     const { queue, swarm, key } = selection;
     const by = operator.name;
     this.print({ act: kind, by, ...selection, count });
-    const [oldest] = this.actions.keys();
-    if (this.actions.size >= MAX_ACTIONS && oldest !== undefined) this.actions.delete(oldest);
-    this.actions.set(action.id, action);
+    setNewest(this.actions, action.id, action, MAX_ACTIONS);
     const control = {
       signal: action.stop.signal,
       onProgress: (progress: BulkAction['progress']) => (action.progress = { ...progress }),

@@ -6,6 +6,7 @@ import { cancelOneTask, cancelTasks } from '../../../actions/tasks';
 import { chunksOf } from '../../../core/chunks';
 import { RejectedError } from '../../../core/errors';
 import { counted, figure } from '../../../core/format';
+import { setNewest } from '../../../core/maps';
 import { currentTime } from '../../../core/time';
 import type { RedisClient } from '../../../redis/client';
 import { readTask } from '../../../redis/taskRecord';
@@ -83,9 +84,7 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     const { queues, count } = selection;
     if (count === 0) return dashboard.redirect(context, backOf(form), NOTHING_SELECTED);
     const id = randomUUID();
-    confirmations.set(id, { ...selection, until: currentTime() });
-    for (const old of [...confirmations.keys()].slice(0, -MAX_OPEN_CONFIRMATIONS))
-      confirmations.delete(old);
+    setNewest(confirmations, id, { ...selection, until: currentTime() }, MAX_OPEN_CONFIRMATIONS);
     const content = (
       <form class="card body narrow" method="post" action="cancel-tasks">
         <Hidden fields={{ id, back: form.back }} />
