@@ -10,7 +10,7 @@ import {
   withRedis,
 } from '../../src/internal';
 import { brokerIfConfigured, redisOf } from './credentials';
-import { type Field, field, type Shown } from './fields';
+import { field, type Field, type Shown } from './fields';
 
 /**
  * Defines a Queue field in which the user types a name or picks it from a list. The node's `listSearch` methods must
@@ -126,3 +126,9 @@ export function matching(names: readonly string[], filter = ''): INodeListSearch
   const found = names.filter((name) => name.toLowerCase().includes(wanted));
   return { results: found.map((name) => ({ name, value: name })) };
 }
+
+export const vhostField = field.text(
+  'Virtual Host',
+  'Only needed if several virtual hosts have a queue with this name',
+  { default: '/' },
+);

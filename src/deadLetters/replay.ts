@@ -22,7 +22,7 @@ import { Window } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
-import { currentQueues, queuesBehind, registeredQueues } from '../queues/queues';
+import { queuesBehind, queuesIn } from '../queues/queues';
 import { isAwaited, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import { deadChildOf, trusted } from './deadChild';
@@ -111,9 +111,7 @@ export async function replay(
     signer: await signerOf(redis).ready(),
     sources: await queuesBehind(redis, queue.queue, vhost),
     reading: new Map(
-      currentQueues(await registeredQueues(redis))
-        .filter((one) => one.vhost === vhost)
-        .map((one) => [one.queue, one.consumer?.message]),
+      (await queuesIn(redis, vhost)).map((one) => [one.queue, one.consumer?.message]),
     ),
     isDone: new KnownTasks(withRedis, vhost).isDone,
   }));

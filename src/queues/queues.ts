@@ -228,17 +228,10 @@ export function queuesOfCluster<Q extends RegisteredQueue>(
   return [...own, ...all.filter((one) => one.cluster === earlier && !isOwn(one))];
 }
 
-/** Returns the queues in which `key` is a task key, a message key or a chat ID, sorted by name. */
-export async function tasksNamed(redis: RedisClient, key: string): Promise<RegisteredQueue[]> {
-  const known = await registeredQueues(redis);
-  const { task, tenantWait, messageIndex, chatIndex } = redis.keys;
-  const keysIn = (queueId: string) =>
-    [task, tenantWait, messageIndex, chatIndex].map((name) => name(queueId, key));
-  const found = await redis.ask((client) =>
-    Promise.all(known.map(({ queueId }) => client.exists(keysIn(queueId)))),
-  );
-  return known
-    .filter((_queue, at) => found[at] !== 0)
+/** Returns the current queues of a virtual host, sorted by name. */
+export async function queuesIn(redis: RedisClient, vhost: string): Promise<RegisteredQueue[]> {
+  return currentQueues(await registeredQueues(redis))
+    .filter((one) => one.vhost === vhost)
     .sort((one, other) => one.queue.localeCompare(other.queue));
 }
 
@@ -322,9 +315,7 @@ export async function queuesBehind(
   dead: string,
   vhost: string,
 ): Promise<string[]> {
-  const known = currentQueues(await registeredQueues(redis)).filter(
-    (one) => one.vhost === vhost && deadQueueBehind(one) === dead,
-  );
+  const known = (await queuesIn(redis, vhost)).filter((one) => deadQueueBehind(one) === dead);
   if (known.length > 0) return [...new Set(known.map(({ queue }) => queue))];
   const name = dead.replace(/\.dead$/, '');
   return deadQueueOf(name) === dead ? [name] : [];

@@ -1,6 +1,5 @@
 import type { Callbacks } from '../callbacks/callbacks';
 import { GIVE_UP_MS } from '../callbacks/retryPolicy';
-import { findMessage } from '../conversations/lookup';
 import { backoffByAge } from '../core/backoff';
 import type { Job } from '../core/jobs';
 import { currentTime } from '../core/time';
@@ -8,10 +7,10 @@ import { readJoinKey } from '../domain/groups';
 import type { TaskName } from '../domain/task';
 import { joinKeyOf } from '../groups/children';
 import { HANDED_OFF, handedOffKey } from '../groups/handOff';
-import { tasksNamed } from '../queues/queues';
 import type { RedisClient } from '../redis/client';
 import { DueSet } from '../redis/dueSet';
 import { readTask } from '../redis/taskRecord';
+import { locateAnywhere } from './locate';
 
 /** A callback recipient whose task passed its work to a follow-up task. Written by `scheduleCallbacks.lua`. */
 interface Follower {
@@ -82,10 +81,9 @@ async function findSuccessor(
   redis: RedisClient,
   key: string,
 ): Promise<(TaskName & { readonly fingerprint: string; readonly hasEnded: boolean }) | undefined> {
-  const [queue] = await tasksNamed(redis, key);
-  if (!queue) return undefined;
-  const { queueId } = queue;
-  const task = { queueId, key: (await findMessage(redis, { queueId, key }))?.run ?? key };
+  const [found] = await locateAnywhere(redis, key);
+  if (!found) return undefined;
+  const task = { queueId: found.queueId, key: ('run' in found && found.run) || key };
   const record = await readTask(redis, task, 'endedAt', 'fingerprint', 'isWithdrawn');
   const { endedAt, fingerprint = '', isWithdrawn } = record;
   return { ...task, fingerprint, hasEnded: endedAt !== undefined && !isWithdrawn };

@@ -3,7 +3,7 @@ import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { hasFingerprint, readTask } from '../redis/taskRecord';
-import { currentQueues, type RegisteredQueue, registeredQueues } from '../queues/queues';
+import { queuesIn, type RegisteredQueue } from '../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
 
@@ -36,10 +36,8 @@ export class KnownTasks {
    * several registered queues are named `queue`.
    */
   private async find(queue: string, key: string, fingerprint: string) {
-    const queues = await (this.queues ??= this.withRedis(registeredQueues).then(currentQueues));
-    const [known, ...others] = queues.filter(
-      (one) => one.queue === queue && one.vhost === this.vhost,
-    );
+    const queues = await (this.queues ??= this.withRedis((redis) => queuesIn(redis, this.vhost)));
+    const [known, ...others] = queues.filter((one) => one.queue === queue);
     if (!known || others.length > 0) return undefined;
     const task = { queueId: known.queueId, key };
     const deduplicationMs = known.consumer?.deduplicationMs ?? Infinity;

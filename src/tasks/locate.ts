@@ -11,7 +11,7 @@ import { ValidationError } from '../core/errors';
 import { cleanText, isSameName, textIn } from '../core/values/text';
 import type { KeyScope, TaskQuery } from '../domain/task';
 import { conversationIdOf } from '../messages/conversation';
-import { earlierQueues } from '../queues/queues';
+import { earlierQueues, registeredQueues } from '../queues/queues';
 import type { RedisClient } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
 import { type IdEntry, type IdKind, readIdEntries } from './ids/idIndex';
@@ -93,6 +93,7 @@ export const isKnown = (found: Located): boolean =>
   found.kind === 'task' ||
   found.kind === 'message' ||
   (found.kind === 'chat' && found.conversation !== undefined);
+const isStored = (found: Located) => isKnown(found) || found.kind === 'early_cancel';
 
 /**
  * Returns what a name means in a queue.
@@ -100,7 +101,6 @@ export const isKnown = (found: Located): boolean =>
  * @throws ValidationError if the name is ambiguous
  */
 export async function locate(redis: RedisClient, query: NameQuery): Promise<Located> {
-  const isStored = (found: Located) => isKnown(found) || found.kind === 'early_cancel';
   const current = await locateUnder(redis, query);
   if (isStored(current)) return current;
   for (const queueId of await earlierQueues(redis, query.queueId)) {
@@ -136,6 +136,12 @@ export async function locateInEach(
     if (hasKnown) break;
   }
   return best.flatMap((found) => onlyMatch(query.key, found) ?? []);
+}
+
+/** Returns the task, chat message or early cancellation that has this key in each registered queue. */
+export async function locateAnywhere(redis: RedisClient, key: string): Promise<Located[]> {
+  const queueIds = (await registeredQueues(redis)).map(({ queueId }) => queueId).sort();
+  return (await locateInEach(redis, queueIds, { key, scope: { match: 'key' } })).filter(isStored);
 }
 
 /** Returns everything in these queues that has the name, in order of precedence. */

@@ -7,11 +7,11 @@ import {
   type RegisteredQueue,
   registeredQueue,
   registeredQueues,
-  tasksNamed,
 } from '../queues/queues';
 import { matchesBinding } from '../rabbitmq/routing';
 import type { RedisClient } from '../redis/client';
 import { hasFingerprint, readTask } from '../redis/taskRecord';
+import { locateAnywhere } from './locate';
 import { isRecentIn } from './status';
 
 /**
@@ -154,12 +154,11 @@ async function queueOfChild(redis: RedisClient, { group_id: group, index }: Sent
  * tasks must also match by message ID, because an unrelated task in another queue may use the same key.
  */
 async function receiversOf(redis: RedisClient, { key, group_id: group, message_id: id }: SentTask) {
-  const queues = await tasksNamed(redis, key);
-  if (group !== undefined) return queues;
-  const records = await Promise.all(
-    queues.map(({ queueId }) => readTask(redis, { queueId, key }, 'messageId', 'messageIds')),
-  );
-  return queues.filter(
-    (_queue, at) => id && (records[at]?.messageId === id || records[at]?.messageIds?.includes(id)),
-  );
+  const receivers = new Set<string>();
+  for (const found of await locateAnywhere(redis, key)) {
+    const { messageId, messageIds } = await readTask(redis, found, 'messageId', 'messageIds');
+    const hasMessage = id && (messageId === id || messageIds?.includes(id));
+    if (group !== undefined || hasMessage) receivers.add(found.queueId);
+  }
+  return (await registeredQueues(redis)).filter(({ queueId }) => receivers.has(queueId));
 }

@@ -6,12 +6,7 @@ import { Operator } from '../../actions/operator';
 import { RejectedError } from '../../core/errors';
 import { shorten } from '../../core/text';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
-import {
-  currentQueues,
-  type RegisteredQueue,
-  registeredQueue,
-  registeredQueues,
-} from '../../queues/queues';
+import { queuesIn, type RegisteredQueue, registeredQueue } from '../../queues/queues';
 import { type WithRedis, withRedisOf } from '../../redis/client';
 import { urlOf } from './forms';
 import { BareFrame, Frame, type Notice, type Screen } from './frame';
@@ -109,9 +104,7 @@ export class Dashboard {
 
   /** Returns the queues registered for this virtual host and key prefix, sorted by name. */
   async queues(): Promise<RegisteredQueue[]> {
-    return currentQueues(await this.withRedis(registeredQueues))
-      .filter(({ vhost }) => vhost === this.broker.vhost)
-      .sort((one, other) => one.queue.localeCompare(other.queue));
+    return await this.withRedis((redis) => queuesIn(redis, this.broker.vhost));
   }
 
   /**

@@ -2,20 +2,12 @@ import type { IDataObject } from 'n8n-workflow';
 
 import { memoize, type Operator, queueIdOfQueue, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
-import { queueField } from '../../../shared/queueFields';
+import { queueField, vhostField } from '../../../shared/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';
 
 const fields = {
   queue: queueField('searchConsumedQueues', { description: 'Queue of an Agent Swarm Trigger' }),
-  options: field.options({
-    vhost: field.text(
-      'Virtual Host',
-      'Only needed if several virtual hosts have a queue with this name',
-      {
-        default: '/',
-      },
-    ),
-  }),
+  options: field.options({ vhost: vhostField }),
 };
 
 /**

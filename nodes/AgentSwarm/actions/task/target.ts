@@ -17,7 +17,7 @@ import {
 } from '../../../../src/internal';
 import { genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
-import { queueField } from '../../../shared/queueFields';
+import { queueField, vhostField } from '../../../shared/queueFields';
 import { behaviourOf } from '../../../shared/versions';
 import { fromAi } from '../../../shared/toolFields';
 import type { ForItem, Run, WithOptions } from '../../operation';
@@ -82,14 +82,7 @@ export const targetOptions = {
     'The tenant of the conversation, if several tenants use the chat ID. Leave empty for the conversation without a tenant.',
     { show: { '/task': ['key'] } },
   ),
-  vhost: field.text(
-    'Virtual Host',
-    'Only needed if several virtual hosts have a queue with this name',
-    {
-      default: '/',
-      show: { '/task': ['key', 'input'] },
-    },
-  ),
+  vhost: shownIf({ '/task': ['key', 'input'] }, vhostField),
 };
 
 type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
