@@ -1,5 +1,7 @@
 import { chunksOf } from '../core/chunks';
 import type { TaskName, TaskQuery } from '../domain/task';
+import type { RedisClient } from '../redis/client';
+import { readTask } from '../redis/taskRecord';
 import { cancelQueried } from '../tasks/cancel';
 import { type Canceled, cancelSwarm } from '../tasks/cancelSwarm';
 import { cancelByName, type CanceledByName } from '../tasks/ids/cancelByName';
@@ -33,22 +35,28 @@ export function cancelOneTask(
   });
 }
 
-/** Cancels the tasks with exactly these keys, and their descendants. Returns how many of the tasks are now canceled. */
+/**
+ * Cancels the unfinished tasks with exactly these keys, and their descendants. Returns how many are now canceled.
+ *
+ * @param selectedAt a task that arrived later is skipped, because it is a new task that reuses the key
+ */
 export function cancelTasks(
   operator: Operator,
-  queueId: string,
-  keys: readonly string[],
+  { queueId, keys }: { readonly queueId: string; readonly keys: readonly string[] },
+  selectedAt: number,
   stop: boolean,
 ): Promise<number> {
   return operator.perform({ ...queueRequest('cancel', queueId), keys, stop }, async (report) => {
     let count = 0;
-    for (const chunk of chunksOf(keys, CHUNK)) {
-      const results = await operator.withRedis((redis) =>
-        Promise.all(chunk.map((key) => cancelSwarm(redis, { queueId, key }, { stop }))),
-      );
-      for (const result of results) reportCancel(result, stop, report);
-      count += results.filter(({ state }) => state === 'canceled').length;
-    }
+    const cancel = async (redis: RedisClient, key: string) => {
+      const task = await readTask(redis, { queueId, key }, 'firstSeenAt', 'endedAt');
+      if (task.endedAt !== undefined || (task.firstSeenAt ?? Infinity) > selectedAt) return;
+      const result = await cancelSwarm(redis, { queueId, key }, { stop });
+      reportCancel(result, stop, report);
+      if (result.state === 'canceled') count += 1;
+    };
+    for (const chunk of chunksOf(keys, CHUNK))
+      await operator.withRedis((redis) => Promise.all(chunk.map((key) => cancel(redis, key))));
     return count;
   });
 }

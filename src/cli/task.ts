@@ -14,29 +14,28 @@ import type { HistoryEvent } from '../tasks/history';
 import { interpretName, type Located, locateInEach } from '../tasks/locate';
 import { WAITS } from '../tasks/status';
 import {
+  type ActionFlags,
+  byOption,
   type Exit,
   formatDuration,
   formatJson,
   formatLines,
   operatorOf,
   redisSettings,
-  type ServerFlags,
   type Terminal,
   withRedisFlags,
 } from './options';
 
 export type FoundTask = TaskReport & Omit<RegisteredQueue, 'queueId' | 'lanes' | 'report'>;
 
-interface Flags extends ServerFlags {
+interface Flags extends ActionFlags {
   readonly queue?: string;
   readonly vhost?: string;
   readonly keyType?: 'key' | 'chat' | 'task_id' | 'ref';
   readonly tenant?: string;
   readonly client?: string;
-  readonly json?: boolean;
   readonly cancel?: boolean;
   readonly stop?: boolean;
-  readonly by?: string;
 }
 
 /** Registers `agent-swarm task <key>`. */
@@ -65,7 +64,7 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
       'cancel a task that a trigger has already received; a running execution continues',
     )
     .option('--stop', 'like --cancel, and also abort its metered LLM requests')
-    .option('--by <name>', 'name to record in the audit log (default: your login name)');
+    .addOption(byOption());
   withRedisFlags(command).action(async (key: string, flags: Flags) => {
     const tasks = await findTasks(key, flags, terminal);
     if (flags.json) terminal.out(formatJson(tasks, 2));

@@ -3,13 +3,10 @@ import { randomUUID } from 'node:crypto';
 import type { FC } from 'hono/jsx';
 
 import { cancelOneTask, cancelTasks } from '../../../actions/tasks';
-import { chunksOf } from '../../../core/chunks';
 import { RejectedError } from '../../../core/errors';
 import { counted, figure } from '../../../core/format';
 import { setNewest } from '../../../core/maps';
 import { currentTime } from '../../../core/time';
-import type { RedisClient } from '../../../redis/client';
-import { readTask } from '../../../redis/taskRecord';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import { Hidden, LinkButton } from '../ui/controls';
@@ -18,8 +15,6 @@ import { link, type Params } from '../ui/links';
 import { scopeOf, taskParams } from './address';
 import { MORE_MAY_MATCH, type SelectedTasks, selectedTasks } from './selection';
 
-/** How many tasks are read concurrently. */
-const CHUNK = 100;
 const MAX_OPEN_CONFIRMATIONS = 20;
 
 const Consequences: FC = () => (
@@ -53,7 +48,7 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
 );
 
 export function cancelRoutes(app: App, dashboard: Dashboard): void {
-  const { onlyIfAllowed, withRedis } = dashboard;
+  const { onlyIfAllowed } = dashboard;
   /**
    * The tasks selected for each pending confirmation form. They are stored because the filters could match different
    * tasks by the time the user confirms.
@@ -119,10 +114,8 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     const { queues, count: confirmed, isCapped, until } = confirmation;
     const stop = form.stop !== undefined;
     let canceled = 0;
-    for (const { queueId, keys: selected } of queues) {
-      const keys = await withRedis((redis) => unfinishedSince(redis, queueId, selected, until));
-      canceled += await cancelTasks(dashboard.operatorOf(context), queueId, keys, stop);
-    }
+    for (const tasks of queues)
+      canceled += await cancelTasks(dashboard.operatorOf(context), tasks, until, stop);
     const caveats = [
       canceled < confirmed && `Skipped ${figure(confirmed - canceled)} that had already ended.`,
       isCapped && MORE_MAY_MATCH,
@@ -132,28 +125,4 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
       isWarning: caveats.length > 0,
     });
   });
-}
-
-/**
- * Returns the keys of tasks that are still unfinished.
- *
- * @param until when the confirmation form was shown. A task that arrived later is skipped, because it is a new task
- *   that reuses the key
- */
-async function unfinishedSince(
-  redis: RedisClient,
-  queueId: string,
-  keys: readonly string[],
-  until: number,
-): Promise<string[]> {
-  const isUnfinished = async (key: string) => {
-    const task = await readTask(redis, { queueId, key }, 'firstSeenAt', 'endedAt');
-    return task.endedAt === undefined && (task.firstSeenAt ?? Infinity) <= until;
-  };
-  const found: string[] = [];
-  for (const chunk of chunksOf(keys, CHUNK)) {
-    const verdicts = await Promise.all(chunk.map(isUnfinished));
-    found.push(...chunk.filter((_key, at) => verdicts[at]));
-  }
-  return found;
 }
