@@ -99,15 +99,6 @@ function readableText(value: unknown): string {
 const toLine = (text: string): string =>
   shorten(replaceControls(maskProse(text.slice(0, MAX_MASKED)).replace(/\s+/g, ' ')), MAX_TITLE);
 
-export interface ReadableName {
-  readonly name: string;
-  /**
-   * Whether the name is taken from the task's input. If so, only users allowed to read input may see it or filter by
-   * it.
-   */
-  readonly isFromInput: boolean;
-}
-
 /**
  * Returns a task's display name: its title, else a human-chosen ID, else its `ref`, else its abbreviated generated ID.
  * Omit `title` and `ref` for users who are not allowed to read task input.
@@ -117,10 +108,10 @@ export function readableName(task: {
   readonly taskId?: string | null | undefined;
   readonly ref?: string | null | undefined;
   readonly title?: string | null | undefined;
-}): ReadableName {
+}): string {
   const { key, taskId, ref, title } = task;
-  if (title) return { name: title, isFromInput: true };
+  if (title) return title;
   const chosen = [taskId, key].find((id) => id && !isGeneratedId(id));
   const location = ref && !ref.startsWith('claim:') ? toLine(ref) : undefined;
-  return { name: chosen ?? location ?? shortId(taskId ?? key), isFromInput: !chosen && !!location };
+  return chosen ?? location ?? shortId(taskId ?? key);
 }

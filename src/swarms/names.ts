@@ -33,7 +33,6 @@ export function childName(child: SwarmChild, withInput: boolean): string {
   const { group, index, intent = 'task', task_id: id, ref, title } = child;
   const taskId = id === `${group.group}.${index}` || isGeneratedId(id ?? '') ? undefined : id;
   return (
-    readableName({ key: '', taskId, ...(withInput && { ref, title }) }).name ||
-    `${intent} ${index + 1}`
+    readableName({ key: '', taskId, ...(withInput && { ref, title }) }) || `${intent} ${index + 1}`
   );
 }

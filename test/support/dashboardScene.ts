@@ -223,9 +223,7 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
     until(
       `the tasks of ${queue}`,
       async () => {
-        const [counts = {}] = (
-          await withRedis(async (redis) => countTasks(redis, [await idOf(queue)]))
-        ).values();
+        const counts = await withRedis(async (redis) => countTasks(redis, [await idOf(queue)]));
         return Object.entries<{ count: number }>(counts).every(
           ([state, { count }]) => count === (wanted[state] ?? 0),
         );

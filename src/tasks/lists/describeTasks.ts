@@ -16,8 +16,6 @@ export interface TaskDescription extends TaskName {
    */
   readonly ref: string | undefined;
   readonly name: string;
-  /** Whether `name` quotes the task's input. Always false without `mayReadInput`. */
-  readonly isNameFromInput: boolean;
   readonly tenant: string | undefined;
   /** The ID of the group in which the task is a child. */
   readonly group: string | undefined;
@@ -51,11 +49,9 @@ export function describeRecord(
   // Name a join task after its fan-out group. The task's data holds only the children's results and errors, which make
   // a poor title.
   const join = taskId === undefined && readJoinKey(key);
-  const { name, isFromInput: isNameFromInput } = join
-    ? { name: `Join of ${shortId(join.group)}`, isFromInput: false }
-    : readableName({ key, taskId, ref, title });
+  const name = join ? `Join of ${shortId(join.group)}` : readableName({ key, taskId, ref, title });
   const group = parseMembership(record.membership)?.group;
-  return { queueId, key, state, taskId, ref, name, isNameFromInput, tenant, group, workflowId };
+  return { queueId, key, state, taskId, ref, name, tenant, group, workflowId };
 }
 
 /** Returns descriptions in the given order. The tasks may be from any queues, and need not be in a task list. */

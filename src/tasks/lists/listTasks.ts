@@ -55,7 +55,6 @@ export interface CommonError extends LastError {
   readonly count: number;
   readonly total: number;
   readonly isCapped: boolean;
-  readonly queueIds: readonly string[];
   /** When the last task with this cause is due for its retry (Unix time in ms). */
   readonly lastDueAt: number;
 }
@@ -109,23 +108,14 @@ export async function matchingTasks(
   return { tasks: entries.map(({ queueId, key }) => ({ queueId, key })), isCapped };
 }
 
-/** Returns the number of listed tasks, by queue ID and state. */
+/** Returns the number of listed tasks in these queues, by state. */
 export async function countTasks(
   redis: RedisClient,
   queueIds: readonly string[],
-): Promise<Map<string, Record<ListedState, TaskCount>>> {
+): Promise<Record<ListedState, TaskCount>> {
   await reconcileAll(redis, queueIds);
-  const countQueue = async (queueId: string) => {
-    const counts = LISTED_STATES.map(async (state) => [
-      state,
-      await countAll(redis, [queueId], state),
-    ]);
-    return [
-      queueId,
-      Object.fromEntries(await Promise.all(counts)) as Record<ListedState, TaskCount>,
-    ] as const;
-  };
-  return new Map(await Promise.all(queueIds.map(countQueue)));
+  const all = LISTED_STATES.map(async (state) => [state, await countAll(redis, queueIds, state)]);
+  return Object.fromEntries(await Promise.all(all)) as Record<ListedState, TaskCount>;
 }
 
 /** Returns the most common last error among the retrying tasks that match a filter, sampling those due soonest. */
@@ -151,7 +141,6 @@ export async function commonError(
       count: top.tasks.length,
       total: entries.length,
       isCapped,
-      queueIds: [...new Set(top.tasks.map(({ queueId }) => queueId))],
       lastDueAt: Math.max(...top.tasks.map(({ time }) => time)),
     }
   );

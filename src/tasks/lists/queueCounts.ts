@@ -29,29 +29,23 @@ export async function readTaskCounts(
   redis: RedisClient,
   queues: readonly QueueSnapshot[],
 ): Promise<Map<string, TaskCounts>> {
-  const ids = queues.map(({ queueId }) => queueId);
-  const [lists, olderRetries] = await Promise.all([
-    countTasks(redis, ids),
-    Promise.all(ids.map((id) => countOlderRetries(redis, id))),
-  ]);
-  return new Map(
-    queues.map(({ queueId, ready, now }, at) => {
-      const listed = lists.get(queueId);
-      const { running: started = 0, suspended = 0, heldBack = 0 } = now ?? {};
-      const executing = started - suspended;
-      const running = Math.max(executing, listed?.running.count ?? 0);
-      // Avoid double counting: a task that a trigger has claimed but that still waits for a rate limit is included in
-      // both `running` and `heldBack`.
-      const held = Math.max(0, heldBack - (running - executing));
-      const counts = {
-        queued: ready === undefined ? undefined : ready + held,
-        running,
-        retrying: (listed?.retrying.count ?? 0) + (olderRetries[at] ?? 0),
-        waiting: Math.max(suspended, listed?.waiting.count ?? 0),
-      };
-      return [queueId, counts];
-    }),
-  );
+  const read = async ({ queueId, ready, now }: QueueSnapshot) => {
+    const listed = await countTasks(redis, [queueId]);
+    const { running: started = 0, suspended = 0, heldBack = 0 } = now ?? {};
+    const executing = started - suspended;
+    const running = Math.max(executing, listed.running.count);
+    // Avoid double counting: a task that a trigger has claimed but that still waits for a rate limit is included in
+    // both `running` and `heldBack`.
+    const held = Math.max(0, heldBack - (running - executing));
+    const counts = {
+      queued: ready === undefined ? undefined : ready + held,
+      running,
+      retrying: listed.retrying.count + (await countOlderRetries(redis, queueId)),
+      waiting: Math.max(suspended, listed.waiting.count),
+    };
+    return [queueId, counts] as const;
+  };
+  return new Map(await Promise.all(queues.map(read)));
 }
 
 /** The columns that the dashboard, `top` and `doctor` have in common. */

@@ -19,7 +19,6 @@ export interface LastError {
 
 /** One row of a task list. Timestamps are Unix time in ms. */
 export interface TaskRow extends TaskDescription {
-  readonly sentAt: number | undefined;
   readonly firstSeenAt: number | undefined;
   /** Start of the current or last attempt. */
   readonly startedAt: number | undefined;
@@ -39,7 +38,6 @@ export interface TaskRow extends TaskDescription {
 export const FILTER_FIELDS = [...DESCRIPTION_FIELDS, 'history'] as const;
 export const ROW_FIELDS = [
   ...FILTER_FIELDS,
-  'sentAt',
   'firstSeenAt',
   'lastStartedAt',
   'endedAt',
@@ -75,10 +73,10 @@ export function rowOf(
   record: TaskRecord<(typeof ROW_FIELDS)[number]>,
   access: InputAccess,
 ): TaskRow {
-  const { state, sentAt, firstSeenAt, endedAt, failedAttempts, execution, usage } = record;
+  const { state, firstSeenAt, endedAt, failedAttempts, execution, usage } = record;
   return {
     ...describeRecord(task, record, access),
-    ...{ sentAt, firstSeenAt, endedAt, failedAttempts, execution, usage },
+    ...{ firstSeenAt, endedAt, failedAttempts, execution, usage },
     startedAt: record.lastStartedAt ?? firstSeenAt,
     dueAt: state === 'retrying' || state === 'waiting' ? record.retryAt : undefined,
     attemptsUsed: failedAttempts + (state === 'retrying' || state === 'canceled' ? 0 : 1),

@@ -68,11 +68,11 @@ export async function indexedQueue(
      * reading a list repairs stale entries and would hide a wrong count.
      */
     async listed(): Promise<Partial<Record<ListedState, string[]>>> {
-      const counts = (await withRedis((redis) => countTasks(redis, [queueId]))).get(queueId);
+      const counts = await withRedis((redis) => countTasks(redis, [queueId]));
       const lists: Partial<Record<ListedState, string[]>> = {};
       for (const state of LISTED_STATES) {
         const { rows, count } = await list(state);
-        expect([state, counts?.[state].count, count]).toEqual([state, rows.length, rows.length]);
+        expect([state, counts[state].count, count]).toEqual([state, rows.length, rows.length]);
         if (count > 0) lists[state] = rows.map(({ key, taskId }) => taskId ?? key).sort();
       }
       return lists;

@@ -136,7 +136,6 @@ test('the tasks of several queues form one list that can be paginated and filter
     rows: [
       {
         name: 'Refund für Öl',
-        isNameFromInput: true,
         attemptsUsed: 1,
         lastError: { node: 'AI Agent' },
       },
@@ -144,7 +143,7 @@ test('the tasks of several queues form one list that can be paginated and filter
   });
   await one.withRedis(async (redis) => {
     const error = await commonError(redis, both);
-    expect(error).toMatchObject({ count: 3, total: 4, queueIds: both, isCapped: false });
+    expect(error).toMatchObject({ count: 3, total: 4, isCapped: false });
     const { tasks } = await matchingTasks(redis, both, {
       state: 'retrying',
       error: error?.cause,
@@ -250,7 +249,7 @@ describe('the input of a task', () => {
     await publish('a', { data: { title: 'Private' } });
     await running.settled(1);
     await running.idle();
-    expect((await list('done')).rows).toMatchObject([{ name: 'a', isNameFromInput: false }]);
+    expect((await list('done')).rows).toMatchObject([{ name: 'a' }]);
     expect(await input('a')).toBeUndefined();
   });
 });

@@ -31,15 +31,12 @@ describe('the title of a task', () => {
 
 describe('the display name of a task', () => {
   test.each([
-    [{ key: UUID, taskId: 'doc-42', title: 'Refund' }, 'Refund', true],
-    [{ key: UUID, taskId: 'doc-42', ref: 'pg:docs/42' }, 'doc-42', false],
-    [{ key: 'order-7', taskId: UUID }, 'order-7', false],
-    [{ key: UUID, ref: 'https://a.test/x?token=abc123' }, 'https://a.test/x?token=***', true],
-    [{ key: UUID, taskId: `${UUID}.4`, ref: 'claim:abc' }, '7e341e23….4', false],
-  ])(
-    'is the most readable of its title, ID, key and ref (%j gives "%s")',
-    (task, name, isFromInput) => {
-      expect(readableName(task)).toEqual({ name, isFromInput });
-    },
-  );
+    [{ key: UUID, taskId: 'doc-42', title: 'Refund' }, 'Refund'],
+    [{ key: UUID, taskId: 'doc-42', ref: 'pg:docs/42' }, 'doc-42'],
+    [{ key: 'order-7', taskId: UUID }, 'order-7'],
+    [{ key: UUID, ref: 'https://a.test/x?token=abc123' }, 'https://a.test/x?token=***'],
+    [{ key: UUID, taskId: `${UUID}.4`, ref: 'claim:abc' }, '7e341e23….4'],
+  ])('is the most readable of its title, ID, key and ref (%j gives "%s")', (task, name) => {
+    expect(readableName(task)).toBe(name);
+  });
 });

@@ -29,7 +29,7 @@ export function nameOf(deadLetter: AnyDeadLetter): string {
   const body = 'body' in deadLetter && deadLetter.body_is !== 'base64' ? deadLetter.body : null;
   // A message with a task ID carries its input in `data`. Otherwise the whole body is the input.
   const data = taskId === null ? body : (body as { readonly data?: unknown } | null)?.data;
-  return readableName({ key: key ?? id, taskId, ref, title: titleOf(data) }).name;
+  return readableName({ key: key ?? id, taskId, ref, title: titleOf(data) });
 }
 
 /** The Discard and Replay buttons, which open the confirmation screen. */

@@ -1,9 +1,8 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { figure, sentence, sum } from '../../../core/format';
+import { figure, sentence } from '../../../core/format';
 import { adviceFor } from '../../../monitoring/advice';
 import type { RegisteredQueue } from '../../../queues/queues';
-import type { RedisClient } from '../../../redis/client';
 import { swarmNames } from '../../../swarms/lookup';
 import {
   type CommonError,
@@ -43,17 +42,6 @@ const TABS = [
 /** Live updates are disabled when filtering more tasks than this, because each refresh would scan the whole list. */
 const MAX_LIVE_FILTERED = 2000;
 
-type Counts = Readonly<Record<ListedState, TaskCount>>;
-
-async function readCounts(redis: RedisClient, queues: readonly RegisteredQueue[]): Promise<Counts> {
-  const all = [...(await countTasks(redis, idsOf(queues))).values()];
-  const total = (state: ListedState) => ({
-    count: sum(all.map((one) => one[state].count)),
-    isCapped: all.some((one) => one[state].isCapped),
-  });
-  return Object.fromEntries(LISTED_STATES.map((state) => [state, total(state)])) as Counts;
-}
-
 /** Picks the tab to open by default: the first state with a task that matches the filters. */
 export async function defaultState(
   dashboard: Dashboard,
@@ -80,7 +68,7 @@ export async function listScreen(
   const state = oneOf('state', query.state, ['queued', ...LISTED_STATES]);
   const params = listParamsOf(query);
   const queues = await queuesFor(dashboard, params);
-  const counts = await withRedis((redis) => readCounts(redis, queues));
+  const counts = await withRedis((redis) => countTasks(redis, idsOf(queues)));
   const screen = (status: Status | undefined, content: Child, isLive = true): Screen => ({
     title: 'Tasks',
     section: 'tasks',
@@ -146,7 +134,7 @@ const MEANINGS: Readonly<Record<ListedState, string>> = {
 interface TabsProps {
   readonly state: (typeof TABS)[number];
   readonly params: ListParams;
-  readonly counts: Counts;
+  readonly counts: Readonly<Record<ListedState, TaskCount>>;
   readonly status: Status | undefined;
 }
 
