@@ -73,10 +73,10 @@ export function urlOf({ req }: Context): string {
 
 /**
  * Returns the URL to redirect to after a form submission. To prevent open redirects, anything but a relative dashboard
- * URL yields `fallback`.
+ * URL yields the overview.
  */
-export const backOf = ({ back = '' }: Fields, fallback = './'): string =>
-  /^(?:\.\/|[a-z-]+)(?:\?[!-~]*)?$/.test(back) ? back : fallback;
+export const backOf = ({ back = '' }: Fields): string =>
+  /^(?:\.\/|[a-z-]+)(?:\?[!-~]*)?$/.test(back) ? back : './';
 
 /** Converts the 1-based `page` parameter to a row offset. */
 export const offsetOf = ({ page }: Fields): number =>

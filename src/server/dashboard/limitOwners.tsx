@@ -12,9 +12,8 @@ import { Card } from './ui/cards';
 import { Hidden, LinkButton } from './ui/controls';
 import { link } from './ui/links';
 import { WorkflowLink } from './ui/n8nLinks';
-import { type Column, Table } from './ui/table';
+import { actionsColumn, type Column, Table } from './ui/table';
 import { fromNow } from './ui/time';
-import { useView } from './ui/view';
 
 /* Shows who set the limits of each rate limit, and removes them. */
 
@@ -79,7 +78,6 @@ const COLUMNS: readonly Column<Row>[] = [
 ];
 
 export const LimitsCard: FC<{ owned: readonly Row[] }> = ({ owned }) => {
-  const { mayAct } = useView();
   if (owned.length === 0) return null;
   return (
     <Card title="Your limits" id="limits">
@@ -89,16 +87,14 @@ export const LimitsCard: FC<{ owned: readonly Row[] }> = ({ owned }) => {
         columns={[
           { title: 'Rate limit', kind: 'name', cell: ({ title }) => title },
           ...COLUMNS,
-          mayAct && {
-            title: 'Actions',
-            kind: 'control',
-            cell: ({ name, title, applies }) =>
+          actionsColumn<Row>(
+            ({ name, title, applies }) =>
               applies && (
                 <LinkButton look="small quiet" href={link('remove-limits', { rate_limit: name })}>
                   Remove limits…<span class="hidden"> {title}</span>
                 </LinkButton>
               ),
-          },
+          ),
         ]}
       />
     </Card>

@@ -15,7 +15,7 @@ import { Meter } from './ui/charts';
 import { PauseButton } from './ui/controls';
 import { withParams } from './ui/links';
 import { type Look, State, STATES } from './ui/state';
-import { Table } from './ui/table';
+import { actionsColumn, Table } from './ui/table';
 import { useView } from './ui/view';
 
 export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
@@ -141,7 +141,7 @@ const FullestLimit: FC<RateLimitSnapshot> = ({ state }) => {
 };
 
 const RateLimitTable: FC<{ rateLimits: readonly RateLimitSnapshot[] }> = ({ rateLimits }) => {
-  const { here, mayAct } = useView();
+  const { here } = useView();
   return (
     <div class="card" id="rate-limits">
       <Table
@@ -163,14 +163,12 @@ const RateLimitTable: FC<{ rateLimits: readonly RateLimitSnapshot[] }> = ({ rate
           { title: 'In flight', kind: 'number', cell: ({ state }) => figure(state?.calls) },
           { title: 'Waiting', kind: 'number', cell: ({ state }) => figure(state?.waiting) },
           { title: 'Mostly throttled by', cell: mainConstraint },
-          mayAct && {
-            title: 'Actions',
-            kind: 'control',
-            cell: ({ name, title, state }) =>
+          actionsColumn<RateLimitSnapshot>(
+            ({ name, title, state }) =>
               state && (
                 <PauseButton fields={{ rate_limit: name }} name={title} isPaused={state.paused} />
               ),
-          },
+          ),
         ]}
       />
     </div>

@@ -7,12 +7,12 @@ import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLet
 import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { Card, Empty, Note } from '../ui/cards';
-import { Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
+import { FilterBar, Hidden, LinkButton } from '../ui/controls';
 import { link } from '../ui/links';
 import { ExecutionLink } from '../ui/n8nLinks';
 import { Pager } from '../ui/pager';
 import { selectColumn, SelectionBar } from '../ui/selection';
-import { Table } from '../ui/table';
+import { actionsColumn, Table } from '../ui/table';
 import { Time } from '../ui/time';
 import { useView } from '../ui/view';
 import type { Status } from '../watcher';
@@ -117,22 +117,13 @@ export const DeadLetterList: FC<ListProps> = (props) => {
   );
   return (
     <>
-      <form class="row" aria-label="Filters">
-        <TextFilter label="Filter by error" value={text} />
-        <Select
-          label="Queue"
-          name="queue"
-          value={queue}
-          options={queues.map((name) => [name, name])}
-        />
-        <TenantFilter value={tenant} known={tenants} />
-        <button class="button">Apply</button>
-        {isFiltered && (
-          <LinkButton look="quiet" href={link('dead-letters', { queue })}>
-            Clear filters
-          </LinkButton>
-        )}
-      </form>
+      <FilterBar
+        textLabel="Filter by error"
+        values={selection}
+        queues={queues}
+        tenants={tenants}
+        clearHref={isFiltered && link('dead-letters', { queue })}
+      />
       {matched === 0 ? (
         <div class="card">
           {isFiltered ? <Empty icon="search" title="No dead letter matches these filters" /> : NONE}
@@ -169,11 +160,9 @@ const Causes: FC<ListProps> = ({ selection, matched, groups }) => (
         },
         { title: 'First', kind: 'whole', cell: ({ first }) => <Time at={first} /> },
         { title: 'Last', kind: 'whole', cell: ({ last }) => <Time at={last} /> },
-        useView().mayAct && {
-          title: 'Actions',
-          kind: 'control',
-          cell: ({ cause }) => <ReplayOrDiscard selection={{ ...selection, cause }} isSmall />,
-        },
+        actionsColumn(({ cause }) => (
+          <ReplayOrDiscard selection={{ ...selection, cause }} isSmall />
+        )),
       ]}
     />
   </Card>

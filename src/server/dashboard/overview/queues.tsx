@@ -1,4 +1,4 @@
-import type { FC } from 'hono/jsx';
+import type { Child, FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../core/format';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
@@ -10,8 +10,7 @@ import { PauseButton } from '../ui/controls';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { type Look, State, STATES } from '../ui/state';
-import { type Column, Table } from '../ui/table';
-import { useView } from '../ui/view';
+import { actionsColumn, type Column, Table } from '../ui/table';
 import type { Status } from '../watcher';
 
 const LOOKS: Record<QueueCondition, Omit<Look, 'label'>> = {
@@ -29,6 +28,10 @@ export function healthOf(queue: QueueSnapshot, { problems }: Status): Look {
     return { label, tone: problem.severity === 'warning' ? 'warn' : 'bad', icon: 'alert' };
   return { ...LOOKS[label], label };
 }
+
+export const pauseButtonOf = ({ queue, paused }: QueueSnapshot): Child => (
+  <PauseButton fields={{ queue }} name={queue} isPaused={paused !== undefined} />
+);
 
 const Count: FC<{ value: number | undefined; href: string; tone?: string | false }> = ({
   value,
@@ -128,13 +131,7 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
             isOptional: true,
             cell: ({ queueId }) => <Sparkline values={lastHour.get(queueId)?.done ?? []} />,
           },
-          useView().mayAct && {
-            title: 'Actions',
-            kind: 'control',
-            cell: ({ queue, paused }) => (
-              <PauseButton fields={{ queue }} name={queue} isPaused={paused !== undefined} />
-            ),
-          },
+          actionsColumn(pauseButtonOf),
         ]}
       />
     </Card>

@@ -2,7 +2,6 @@ import type { Child, FC } from 'hono/jsx';
 
 import { figure, sentence } from '../../../core/format';
 import { adviceFor } from '../../../monitoring/advice';
-import type { RegisteredQueue } from '../../../queues/queues';
 import { swarmNames } from '../../../swarms/lookup';
 import {
   type CommonError,
@@ -18,7 +17,7 @@ import { type Fields, offsetOf, oneOf } from '../forms';
 import { REFRESH_MS, type Screen } from '../frame';
 import { deadLetterTotal, totalOf } from '../taskCounts';
 import { Callout, Note } from '../ui/cards';
-import { ActionButton, Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
+import { ActionButton, FilterBar, Hidden, LinkButton, Select } from '../ui/controls';
 import { Icon } from '../ui/icons';
 import { link } from '../ui/links';
 import { PAGE_SIZE } from '../ui/pager';
@@ -104,9 +103,22 @@ export async function listScreen(
     ),
   );
   const isFiltered = (params.text ?? params.tenant ?? params.error) !== undefined;
+  const orders =
+    state === 'retrying'
+      ? { asc: 'Due first', desc: 'Due last' }
+      : { desc: 'Newest', asc: 'Oldest' };
   const content = (
     <>
-      <Filters state={state} params={params} queues={all} tenants={tenants} />
+      <FilterBar
+        textLabel="Filter by name, ID or error"
+        values={params}
+        queues={['', ...all.map(({ queue }) => queue)]}
+        tenants={tenants}
+        clearHref={isFiltered && link('tasks', { state, queue: params.queue })}
+      >
+        <Hidden fields={{ state, error: params.error }} />
+        <Select label="Sort" name="order" value={params.order} options={Object.entries(orders)} />
+      </FilterBar>
       {common && common.count > 1 && <SharedError common={common} params={params} />}
       <TaskRows {...{ state, params, page, offset, queues, swarms, isFiltered }} />
       <Note>
@@ -169,48 +181,6 @@ const Tabs: FC<TabsProps> = ({ state, params: { queue, tenant, text }, counts, s
     </nav>
   );
 };
-
-interface FiltersProps {
-  readonly state: ListedState;
-  readonly params: ListParams;
-  readonly queues: readonly RegisteredQueue[];
-  readonly tenants: readonly string[];
-}
-
-const Filters: FC<FiltersProps> = ({
-  state,
-  params: { queue, text, tenant, error, order },
-  queues,
-  tenants,
-}) => (
-  <form class="row" aria-label="Filters">
-    <Hidden fields={{ state, error }} />
-    <TextFilter label="Filter by name, ID or error" value={text} />
-    <Select
-      label="Queue"
-      name="queue"
-      value={queue}
-      options={[['', 'All'], ...queues.map((one) => [one.queue, one.queue] as const)]}
-    />
-    <TenantFilter value={tenant} known={tenants} />
-    <Select
-      label="Sort"
-      name="order"
-      value={order}
-      options={Object.entries(
-        state === 'retrying'
-          ? { asc: 'Due first', desc: 'Due last' }
-          : { desc: 'Newest', asc: 'Oldest' },
-      )}
-    />
-    <button class="button">Apply</button>
-    {(text ?? tenant ?? error) && (
-      <LinkButton look="quiet" href={link('tasks', { state, queue })}>
-        Clear filters
-      </LinkButton>
-    )}
-  </form>
-);
 
 const SharedError: FC<{ common: CommonError; params: ListParams }> = ({ common, params }) => {
   const { count, total, isCapped, message, node, cause, lastDueAt } = common;

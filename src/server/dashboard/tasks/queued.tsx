@@ -1,12 +1,11 @@
 import type { FC } from 'hono/jsx';
 
 import { duration, figure } from '../../../core/format';
-import { healthOf } from '../overview/queues';
+import { healthOf, pauseButtonOf } from '../overview/queues';
 import { Callout } from '../ui/cards';
-import { LinkButton, PauseButton } from '../ui/controls';
+import { LinkButton } from '../ui/controls';
 import { State } from '../ui/state';
-import { Table } from '../ui/table';
-import { useView } from '../ui/view';
+import { actionsColumn, Table } from '../ui/table';
 import type { Status } from '../watcher';
 
 /**
@@ -49,13 +48,7 @@ export const QueuedTasks: FC<{ status: Status; queue: string | undefined }> = ({
             cell: ({ oldest }) => (oldest ? duration(oldest * 1000) : '–'),
           },
           { title: 'Consumers', kind: 'number', cell: ({ consumers }) => figure(consumers) },
-          useView().mayAct && {
-            title: 'Actions',
-            kind: 'control',
-            cell: ({ queue, paused }) => (
-              <PauseButton fields={{ queue }} name={queue} isPaused={paused !== undefined} />
-            ),
-          },
+          actionsColumn(pauseButtonOf),
         ]}
       />
     </div>

@@ -17,7 +17,7 @@ import { ExecutionLink } from '../ui/n8nLinks';
 import { PAGE_SIZE, Pager } from '../ui/pager';
 import { selectColumn, SelectionBar } from '../ui/selection';
 import { STATES } from '../ui/state';
-import { type Column, Table } from '../ui/table';
+import { actionsColumn, type Column, Table } from '../ui/table';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
 import { checkboxValue, type ListParams } from './filter';
@@ -224,15 +224,12 @@ export const TaskRows: FC<TaskRowsProps> = ({
           },
           ...COLUMNS[state],
           { title: 'Cost', kind: 'number', cell: ({ usage }) => (usage ? formatCost(usage) : '–') },
-          mayRetry && {
-            title: 'Actions',
-            kind: 'control',
-            cell: ({ queue, key }) => (
+          mayRetry &&
+            actionsColumn<Row>(({ queue, key }) => (
               <ActionButton action="retry" fields={{ queue, key }} look="small">
                 Retry now
               </ActionButton>
-            ),
-          },
+            )),
         ]}
       />
       {pager}

@@ -83,41 +83,55 @@ export const Select: FC<SelectProps> = ({ label, name, value: current = '', opti
   </label>
 );
 
-export const TextFilter: FC<{ label: string; value: string | undefined }> = ({
-  label,
-  value = '',
-}) => (
-  <label class="field grow">
-    <Icon name="search" />
-    <span class="hidden">{label}</span>
-    <input name="text" value={value} placeholder={label} />
-  </label>
-);
+interface FilterBarProps {
+  readonly textLabel: string;
+  readonly values: Partial<Record<'text' | 'queue' | 'tenant', string | undefined>>;
+  /** An empty name stands for all queues. */
+  readonly queues: readonly string[];
+  /** Suggestions for a text field, because there may be more tenants than a menu can hold. */
+  readonly tenants: readonly string[];
+  /** The URL of the unfiltered list, if a filter is set. */
+  readonly clearHref: string | false;
+}
 
-/** A text field with suggestions, because there may be more tenants than a menu can hold. */
-export const TenantFilter: FC<{ value: string | undefined; known: readonly string[] }> = ({
-  value = '',
-  known,
-}) => (
-  <>
-    <label class="field">
-      Tenant
-      <input
-        name="tenant"
-        value={value}
-        list="tenants"
-        size={10}
-        placeholder="All"
-        autocomplete="off"
-      />
-    </label>
-    <datalist id="tenants">
-      {known.map((tenant) => (
-        <option value={tenant} />
-      ))}
-    </datalist>
-  </>
-);
+/** The filters of a list of tasks or dead letters. Pass further fields as children. */
+export const FilterBar: FC<PropsWithChildren<FilterBarProps>> = (props) => {
+  const { textLabel, values, queues, tenants, clearHref, children } = props;
+  const options = queues.map((name) => [name, name || 'All'] as const);
+  return (
+    <form class="row" aria-label="Filters">
+      <label class="field grow">
+        <Icon name="search" />
+        <span class="hidden">{textLabel}</span>
+        <input name="text" value={values.text ?? ''} placeholder={textLabel} />
+      </label>
+      <Select label="Queue" name="queue" value={values.queue} options={options} />
+      <label class="field">
+        Tenant
+        <input
+          name="tenant"
+          value={values.tenant ?? ''}
+          list="tenants"
+          size={10}
+          placeholder="All"
+          autocomplete="off"
+        />
+      </label>
+      <datalist id="tenants">
+        {tenants.map((tenant) => (
+          <option value={tenant} />
+        ))}
+      </datalist>
+      {children}
+      <button class="button">Apply</button>
+      {clearHref && (
+        <LinkButton look="quiet" href={clearHref}>
+          Clear filters
+        </LinkButton>
+      )}
+    </form>
+  );
+};
 
 /** A compact Pause or Resume button for a table row. */
 export const PauseButton: FC<{ fields: Params; name: string; isPaused: boolean }> = ({

@@ -1,5 +1,7 @@
 import type { Child } from 'hono/jsx';
 
+import { useView } from './view';
+
 export interface Column<Row> {
   readonly title: string;
   /**
@@ -64,3 +66,7 @@ export function Table<Row>({ columns: given, rows, keyOf }: TableProps<Row>) {
     </table>
   );
 }
+
+/** The column of a row's buttons, which read-only users do not get. Call it while a component renders. */
+export const actionsColumn = <Row,>(cell: Column<Row>['cell']): Column<Row> | false =>
+  useView().mayAct && { title: 'Actions', kind: 'control', cell };
