@@ -78,8 +78,7 @@ export class BackgroundStart implements StartEvents {
     this.report.update(context, details);
     this.report.saveExecution();
     if (!recoversFromFailedStart) return;
-    const check = () => (this.checking = this.followCredential());
-    this.checks ??= new Sweeper(CHECK_MS, check, () => undefined);
+    this.checks ??= new Sweeper(CHECK_MS, () => (this.checking = this.followCredential()));
   }
 
   ready(): void {

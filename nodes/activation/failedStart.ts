@@ -46,11 +46,7 @@ export class FailedStart {
   private failedAt = performance.now();
   private restartedAt = -Infinity;
   private isEnded = false;
-  private readonly checks = new Sweeper(
-    CHECK_MS,
-    () => this.check(),
-    () => undefined,
-  );
+  private readonly checks = new Sweeper(CHECK_MS, () => this.check());
 
   constructor(
     private attempt: FailedAttempt,

@@ -23,11 +23,7 @@ export class StartReport {
   private isSaved = false;
   private isEnded = false;
   /** Writes never overlap, so a slow renewal cannot restore a record that `end` has removed. */
-  private readonly writer = new Sweeper(
-    RENEW_MS,
-    () => this.write(),
-    () => undefined,
-  );
+  private readonly writer = new Sweeper(RENEW_MS, () => this.write());
 
   constructor(
     private context: ITriggerFunctions,

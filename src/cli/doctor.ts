@@ -8,7 +8,7 @@ import { formatError, isAgentSwarmError, messageOf } from '../core/errors';
 import { PROBLEMS } from '../monitoring/problems/catalog';
 import { ProblemFinder } from '../monitoring/problems/finder';
 import { collectSnapshot, type Snapshot } from '../monitoring/snapshot';
-import { withRedis } from '../redis/client';
+import { type RedisClient, withRedis } from '../redis/client';
 import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues/queues';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
@@ -64,6 +64,8 @@ function readEnvironment(file: string): Flags['n8nEnv'] {
   }
 }
 
+type RedisCheck = (redis: RedisClient) => Promise<Finding[]>;
+
 /**
  * Runs all checks and returns the findings, most severe first. An unavailable server becomes a finding and does not
  * stop the other checks.
@@ -85,30 +87,23 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
       if (!isReported) findings.push({ level: 'problem', check, message, source });
     }
   };
-  await run('redis', 'Redis', () =>
-    withRedis(settings, async (redis) => {
-      queues = await registeredQueues(redis);
-      const found = await redisFindings(redis, currentQueues(queues));
-      // Drop the "unused key prefix" finding if a trigger has recorded a start failure under this prefix, which shows
-      // that the prefix is correct.
-      return found.filter(
-        ({ check }) => check !== 'redis_prefix' || !snapshot.startFailures?.length,
-      );
-    }),
-  );
+  const runOnRedis = (check: string, source: string, find: RedisCheck) =>
+    run(check, source, () => withRedis(settings, find));
+  await runOnRedis('redis', 'Redis', async (redis) => {
+    queues = await registeredQueues(redis);
+    const found = await redisFindings(redis, currentQueues(queues));
+    // Drop the "unused key prefix" finding if a trigger has recorded a start failure under this prefix, which shows
+    // that the prefix is correct.
+    return found.filter(({ check }) => check !== 'redis_prefix' || !snapshot.startFailures?.length);
+  });
   const own = queues.filter(({ vhost }) => vhost === broker.vhost);
   await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, snapshot.queues));
   if (own.length > 0) {
-    await run('queue_tasks', 'Redis', () =>
-      withRedis(settings, (redis) => taskCountFindings(redis, snapshot)),
-    );
-    await run('lost_tasks', 'RabbitMQ', () =>
-      withRedis(settings, (redis) => lostTaskFindings(broker, redis, own)),
-    );
-    await run('spill_lanes', 'RabbitMQ', () => spillLaneFindings(broker, currentQueues(own)));
-    await run('claim_ttl', 'RabbitMQ', () =>
-      withRedis(settings, (redis) => claimFindings(broker, redis, currentQueues(own))),
-    );
+    const current = currentQueues(own);
+    await runOnRedis('queue_tasks', 'Redis', (redis) => taskCountFindings(redis, snapshot));
+    await runOnRedis('lost_tasks', 'RabbitMQ', (redis) => lostTaskFindings(broker, redis, own));
+    await run('spill_lanes', 'RabbitMQ', () => spillLaneFindings(broker, current));
+    await runOnRedis('claim_ttl', 'RabbitMQ', (redis) => claimFindings(broker, redis, current));
   }
   const { n8nEnv = { env, source: 'environment variables' }, workers } = flags;
   findings.push(...n8nFindings(n8nEnv.env, n8nEnv.source, currentQueues(queues), workers));

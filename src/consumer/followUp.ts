@@ -6,7 +6,7 @@ import { installationId } from '../groups/continuation';
 import { installationJob } from '../groups/installationJobs';
 import { closedGroupsJob, joinPublisher } from '../groups/joins';
 import { executionResumer } from '../groups/resumer';
-import { recordResumeFailure, recordResumeSuccess } from '../monitoring/resumeHealth';
+import { recordResume } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
 import type { TaskLeases } from '../tasks/leases';
 import { PendingOutcomes } from '../tasks/pendingOutcomes';
@@ -88,11 +88,7 @@ export function resumesJob(options: FollowUpOptions): Job | undefined {
     deliver: executionResumer({
       host,
       failed: (execution, error) => emit('not_resumed', { execution, error }),
-      record: (group, cause) =>
-        (cause
-          ? recordResumeFailure(redis, group, cause)
-          : recordResumeSuccess(redis, group)
-        ).catch(() => undefined),
+      record: (group, cause) => recordResume(redis, group, cause).catch(() => undefined),
     }),
   });
 }

@@ -19,7 +19,7 @@ export class Sweeper {
   constructor(
     private readonly everyMs: number,
     private readonly sweep: () => Promise<number> | Promise<void>,
-    private readonly onError: (error: unknown) => void,
+    private readonly onError?: (error: unknown) => void,
   ) {
     this.requestIn(everyMs);
   }
@@ -68,7 +68,7 @@ export class Sweeper {
       try {
         nextMs = Math.min((await this.sweep()) ?? this.everyMs, this.everyMs);
       } catch (error) {
-        this.onError(error);
+        this.onError?.(error);
       }
     } while (this.requested);
     this.sweeping = false;

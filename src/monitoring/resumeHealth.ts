@@ -95,16 +95,14 @@ export async function recordSuspension(
   return (await record(redis, { action: 'suspended', installation, waitMs })) === 1;
 }
 
-export async function recordResumeFailure(
+/** Records why a resume request failed or, without a `cause`, that it succeeded. */
+export async function recordResume(
   redis: RedisClient,
   group: string,
-  cause: ResumeCause,
+  cause: ResumeCause | undefined,
 ): Promise<void> {
-  await record(redis, { action: 'failed', group, cause: JSON.stringify(cause) });
-}
-
-export async function recordResumeSuccess(redis: RedisClient, group: string): Promise<void> {
-  await record(redis, { action: 'resumed', group });
+  const action = cause ? 'failed' : 'resumed';
+  await record(redis, { action, group, cause: cause && JSON.stringify(cause) });
 }
 
 /**

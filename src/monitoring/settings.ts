@@ -1,6 +1,7 @@
 import { z } from 'zod/v4';
 
 import { ALERT_TYPES, type AlertType } from './problems/catalog';
+import type { Subject } from './problems/kind';
 import { thresholdsSchema } from './problems/thresholds';
 
 /**
@@ -48,18 +49,11 @@ export type MonitorSettings = z.infer<typeof monitorSchema>;
 export type MonitorOptions = z.input<typeof monitorSchema>;
 
 /** An alert that started firing or was resolved: the item that the workflow receives. */
-export interface MonitorEvent {
+export interface MonitorEvent extends Subject {
   /** A human-readable summary of the event. */
   readonly text: string;
   readonly alert: AlertType;
   readonly status: 'firing' | 'resolved';
-  readonly of: 'queue' | 'rate_limit' | 'server' | 'budget';
-  /** Name of the queue, rate limit or budget. For a server it is `redis`, `rabbitmq` or `n8n`. */
-  readonly name: string;
-  /** The tenant, if the alert is about a per-tenant budget. */
-  readonly tenant?: string | undefined;
-  /** Set for a monthly budget, and absent for a daily one. */
-  readonly period?: 'month' | undefined;
   /** The virtual host, if the alert is about a queue. */
   readonly vhost: string | null;
   /** When the problem began. Like `ended_at`, this is an ISO 8601 timestamp. */

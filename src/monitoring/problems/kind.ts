@@ -91,11 +91,14 @@ export interface SubjectResult extends RuleResult {
   readonly workflowId?: string | undefined;
 }
 
-/** The queue, rate limit, budget or server that a problem concerns. `MonitorEvent` describes the fields. */
+/** The queue, rate limit, budget or server that a problem concerns. */
 export interface Subject {
   readonly of: 'queue' | 'rate_limit' | 'server' | 'budget';
+  /** Name of the queue, rate limit or budget. For a server it is `redis`, `rabbitmq` or `n8n`. */
   readonly name: string;
+  /** The tenant of a per-tenant budget. */
   readonly tenant?: string | undefined;
+  /** Set for a monthly budget, and absent for a daily one. */
   readonly period?: 'month' | undefined;
 }
 
