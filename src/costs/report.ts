@@ -9,6 +9,7 @@ import type { RedisClient } from '../redis/client';
 import { parseQueueId } from '../redis/keys';
 import { luaScript, pairsOf } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
+import { readScores } from '../redis/sortedSets';
 import { dayIn, daysOfMonth, monthOf, UTC } from './periods';
 
 /** LLM costs by queue, workflow, model and tenant. Each list is sorted by cost, highest first. */
@@ -108,14 +109,8 @@ export async function readCosts(
     readCostlyTasks(redis, day, most),
     readBudgets(redis, 0, day, most),
   ]);
-  const ofTenants = async (key: string) => {
-    if (costs.size === tenantCount) return await highest(key);
-    const names = [...costs.keys()];
-    const scores = await redis.ask((client) =>
-      Promise.all(names.map((name) => client.zscore(key, name))),
-    );
-    return new Map(names.map((name, at) => [name, Number(scores[at])]));
-  };
+  const ofTenants = (key: string) =>
+    costs.size === tenantCount ? highest(key) : readScores(redis, key, [...costs.keys()]);
   const breakdown = breakdownOf(usage, {
     costs,
     unpriced: await ofTenants(keys.unpricedTenants),

@@ -1,9 +1,8 @@
 import type { RedisClient } from '../redis/client';
 import { pairsOf } from '../redis/script';
+import { readScores, scanScores } from '../redis/sortedSets';
 import type { TenantFigures } from './report';
 
-/** The COUNT hint for ZSCAN. */
-const SCAN_COUNT = 1000;
 /** Number of top tenants read from each period to determine the overall top tenants. */
 const DEPTH = 100;
 
@@ -30,7 +29,7 @@ export async function sumTenants(
     const sums = new Map<string, number>();
     for (const { [set]: key } of all) {
       const scores = names ? await readScores(redis, key, names) : await scanScores(redis, key);
-      for (const [name, score] of scores) sums.set(name, (sums.get(name) ?? 0) + Number(score));
+      for (const [name, score] of scores) sums.set(name, (sums.get(name) ?? 0) + score);
     }
     return sums;
   };
@@ -74,30 +73,4 @@ async function findLeaders(
   return bounds
     .filter(({ upper }, rank) => rank < most || upper > threshold)
     .map(({ name }) => name);
-}
-
-async function readScores(
-  redis: RedisClient,
-  key: string,
-  names: readonly string[],
-): Promise<Map<string, string>> {
-  const scores = await redis.ask((client) =>
-    Promise.all(names.map((name) => client.zscore(key, name))),
-  );
-  return new Map(names.map((name, at) => [name, scores[at] ?? '0']));
-}
-
-/** Reads the scores of a sorted set in batches, because the set can hold tens of thousands of tenants. */
-async function scanScores(redis: RedisClient, key: string): Promise<Map<string, string>> {
-  // Use a map to deduplicate, because ZSCAN may return a member more than once.
-  const scores = new Map<string, string>();
-  let cursor = '0';
-  do {
-    const [next, found] = await redis.ask((client) =>
-      client.zscan(key, cursor, 'COUNT', SCAN_COUNT),
-    );
-    for (const [member, score] of pairsOf(found)) scores.set(member, score);
-    cursor = next;
-  } while (cursor !== '0');
-  return scores;
 }

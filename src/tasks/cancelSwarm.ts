@@ -2,7 +2,7 @@ import { DAY_MS } from '../core/time';
 import { parseMembership } from '../domain/groups';
 import { MAX_DELAY_MS } from '../domain/settings';
 import type { TaskName } from '../domain/task';
-import { haltGroup } from '../groups/cancel';
+import { type HaltedGroup, haltGroup } from '../groups/cancel';
 import { unknownGroup } from '../groups/get';
 import { childGroupsOf } from '../groups/parent';
 import type { RedisClient } from '../redis/client';
@@ -71,8 +71,7 @@ export async function cancelGroup(
 ): Promise<{ readonly canceled: boolean }> {
   const halted = await haltGroup(redis, group, false);
   if (!halted) throw unknownGroup(group);
-  for await (const tasks of halted.startedTasks()) await cancelAll(redis, tasks, options);
-  await halted.announce();
+  await cancelStarted(redis, halted, options);
   return { canceled: halted.wasOpen };
 }
 
@@ -94,19 +93,16 @@ export async function abandonGroups(
     // notifies the enclosing group and the callback recipients.
     const ofJoin =
       join && (await cancelTree(redis, join, options, join.hasEnded ? 'known' : 'also if unknown'));
-    for await (const tasks of halted.startedTasks()) await cancelAll(redis, tasks, options);
-    await halted.announce();
+    await cancelStarted(redis, halted, options);
     return Number(halted.wasOpen) + (ofJoin?.canceledGroups ?? 0);
   };
   return (await Promise.all(groups.map(abandon))).reduce((sum, count) => sum + count, 0);
 }
 
-async function cancelAll(
-  redis: RedisClient,
-  tasks: readonly TaskName[],
-  options: CancelOptions,
-): Promise<void> {
-  await Promise.all(tasks.map((task) => cancelTree(redis, task, options, 'known')));
+async function cancelStarted(redis: RedisClient, group: HaltedGroup, options: CancelOptions) {
+  for await (const tasks of group.startedTasks())
+    await Promise.all(tasks.map((task) => cancelTree(redis, task, options, 'known')));
+  await group.announce();
 }
 
 /**

@@ -4,9 +4,10 @@ import { currentTime } from '../core/time';
 import type { ReleaseCause } from '../messages/release';
 import { requestTrial } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
-import { luaScript, pairsOf } from '../redis/script';
+import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { RETRY_KEYS } from '../redis/scriptKeys';
+import { scanScores } from '../redis/sortedSets';
 import type { TaskRecord } from '../redis/taskRecord';
 import type { Located } from './locate';
 
@@ -147,15 +148,8 @@ async function conclude(redis: RedisClient, queueId: string, verdicts: Map<strin
  * could fail again during the scan, be found a second time, and use up two attempts.
  */
 async function releaseAll(redis: RedisClient, queueId: string, cause: ReleaseCause) {
-  const set = redis.keys.retries(queueId);
-  const keys = new Set<string>();
-  let cursor = '0';
-  do {
-    const [next, found] = await redis.ask((client) => client.zscan(set, cursor, 'COUNT', 1000));
-    for (const [key] of pairsOf(found)) keys.add(key);
-    cursor = next;
-  } while (cursor !== '0');
-  return await release(redis, queueId, [...keys], cause);
+  const retries = await scanScores(redis, redis.keys.retries(queueId));
+  return await release(redis, queueId, [...retries.keys()], cause);
 }
 
 async function release(

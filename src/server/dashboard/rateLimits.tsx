@@ -1,6 +1,7 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
 import { compact, figure, sum } from '../../core/format';
+import { lowest } from '../../core/values/numbers';
 import type { LimitedAmount } from '../../domain/reportedLimits';
 import { type RateLimitMinutes, readRateLimitMinutes } from '../../monitoring/minutes';
 import { BUDGET_SHARE, fullestLimit, type RateLimitSnapshot } from '../../monitoring/snapshot';
@@ -82,11 +83,7 @@ export const busiestFirst = (one: RateLimitSnapshot, other: RateLimitSnapshot): 
  * Returns the effective per-minute limit: the lower of the configured limit and the limit that the provider reports.
  */
 function limitOf({ state }: RateLimitSnapshot, amount: LimitedAmount): number | undefined {
-  const limit = Math.min(
-    state?.limits.minute[amount] ?? Infinity,
-    state?.provider?.[amount]?.limit ?? Infinity,
-  );
-  return Number.isFinite(limit) ? limit : undefined;
+  return lowest(state?.limits.minute[amount], state?.provider?.[amount]?.limit);
 }
 
 export const TokenChart: FC<

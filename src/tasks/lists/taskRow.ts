@@ -1,6 +1,5 @@
 import { errorPatternOf } from '../../domain/errorPattern';
 import { attemptsOf, type TaskName } from '../../domain/task';
-import type { UsageReport } from '../../domain/usage';
 import type { TaskRecord } from '../../redis/taskRecord';
 import {
   describeRecord,
@@ -17,22 +16,17 @@ export interface LastError {
   readonly cause: string;
 }
 
+type AsStored = 'firstSeenAt' | 'endedAt' | 'failedAttempts' | 'execution' | 'usage';
+
 /** One row of a task list. Timestamps are Unix time in ms. */
-export interface TaskRow extends TaskDescription {
-  readonly firstSeenAt: number | undefined;
+export interface TaskRow extends TaskDescription, TaskRecord<AsStored> {
   /** Start of the current or last attempt. */
   readonly startedAt: number | undefined;
-  readonly endedAt: number | undefined;
   /** When the next retry is due or, for a waiting task, when the wait times out. */
   readonly dueAt: number | undefined;
-  readonly failedAttempts: number;
   /** The number of failed attempts, plus one if an attempt is running, waiting or has succeeded. */
   readonly attemptsUsed: number;
   readonly lastError: LastError | undefined;
-  /** The n8n execution ID. Undefined until the execution begins, for example while it waits for a free worker. */
-  readonly execution: string | undefined;
-  /** Undefined if the task made no LLM request. */
-  readonly usage: UsageReport | undefined;
 }
 
 export const FILTER_FIELDS = [...DESCRIPTION_FIELDS, 'history'] as const;
