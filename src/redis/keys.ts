@@ -398,9 +398,9 @@ export class Keys {
   readonly created = (creator: string) => `${this.base}:{${short(creator)}}:created`;
   /** String: the samples of one owner for one queue or exchange, as JSON. See `samples.ts`. */
   readonly samples = (id: string) => `${this.base}:{samples|${id}}:samples`;
-  /** String: when a task that the HTTP API accepted is due (Unix time in ms). Its queue may have no ID yet. */
-  readonly accepted = (queue: string, key: string) =>
-    `${this.base}:accepted:${short(JSON.stringify([queue, key]))}`;
+  /** String: exists until a trigger settles a task of the HTTP API (see `accepted.ts`). The queue may have no ID yet. */
+  readonly accepted = (queue: string, key: string, vhost: string) =>
+    `${this.base}:accepted:${short(JSON.stringify([vhost, queue, key]))}`;
   /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set of warnings, scored by expiry. Each warning names an internal n8n API that a running process lacks. */

@@ -3,7 +3,6 @@ import { setImmediate } from 'node:timers/promises';
 
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
 import { sleep } from '../core/retryWhileUnavailable';
-import { currentTime, DAY_MS } from '../core/time';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { decodeToken, encodeToken } from '../messages/signature';
 import type { Json } from '../core/json';
@@ -15,9 +14,10 @@ import { missingQueueExplainer } from '../queues/startFailures';
 import { RedisClient } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { registeredQueue } from '../queues/queues';
+import { markAccepted } from '../tasks/accepted';
 import { type TaskReport, viewTask } from '../tasks/getTask';
 import { locate } from '../tasks/locate';
-import { isRecentIn } from '../tasks/status';
+import { STATUSES } from '../tasks/status';
 import type { IntakeQueue, IntakeSettings } from './intakeSettings';
 import { callbackIn, clientName, DISPATCH, type PreparedTask, readTask } from './intakeTask';
 
@@ -48,21 +48,8 @@ export interface RequestNames {
   readonly traceparent?: string | undefined;
 }
 
-/** The response to a request for a task's status URL. Timestamps are ISO 8601. */
-export interface TaskStatus extends Pick<
-  TaskReport,
-  | 'state'
-  | 'first_seen'
-  | 'ended_at'
-  | 'due_at'
-  | 'reason'
-  | 'message'
-  | 'result'
-  | 'result_omitted'
-  | 'usage'
-  | 'swarm_usage'
-  | 'progress'
-> {
+/** The response of a status URL: the part of the task's report that `Intake.status` selects. */
+interface StatusResponse extends Partial<TaskReport> {
   /** Number of the current or last attempt; 0 before the first. */
   readonly attempt: number;
 }
@@ -158,11 +145,11 @@ export class Intake {
       prepared.map(async (task) => {
         try {
           const { key, callbacks, warnings, request } = task;
+          markAccepted(redis, queue, key, this.connection.settings.vhost);
           const send = () => sendTask(task, { key, callbacks, ...sender }, context, signer);
           const sending = delayed.get(key)?.then(send, send) ?? send();
           if (task.offload || delayed.has(key)) delayed.set(key, sending);
           await sending;
-          this.markAccepted(queue, key, request.delayMs);
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, MARKED]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
@@ -178,36 +165,24 @@ export class Intake {
    * @returns undefined if the token is not a validly signed status token
    * @throws UnavailableError while Redis is unavailable
    */
-  async status(statusToken: string): Promise<TaskStatus | undefined> {
+  async status(statusToken: string): Promise<StatusResponse | undefined> {
     const { redis, connection } = this;
     if (!(await signerOf(redis).isOurs(statusToken))) return undefined;
     const [kind, name, key, marked] = decodeToken(statusToken.split('.')[0] ?? '') as string[];
     if (kind !== STATUS_TOKEN_KIND || name === undefined || key === undefined) return undefined;
     const queue = await registeredQueue(redis, name, connection.settings.vhost).catch(ifUnknown);
     // No trigger has consumed the queue yet.
-    if (!queue) return { state: 'queued', attempt: 0 };
+    if (!queue) return { state: STATUSES.sent, attempt: 0 };
+    // Read the mark first. Otherwise a task that is settled between the two reads would have neither record nor mark.
+    const mark = redis.keys.accepted(name, key, queue.vhost);
+    const isSent = marked !== MARKED || (await redis.ask((client) => client.exists(mark))) === 1;
     const found = await locate(redis, { queueId: queue.queueId, key, scope: { match: 'key' } });
-    const dueAt = await redis.ask((client) => client.get(redis.keys.accepted(name, key)));
-    const isSent = marked !== MARKED || isRecentIn(queue, Number(dueAt));
     const { report } = await viewTask(redis, found, { isSent });
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, result_omitted, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;
     const details = { reason, message, result, result_omitted, usage, swarm_usage, progress };
     return { state, attempt, first_seen, ended_at, due_at, ...details };
-  }
-
-  /**
-   * Records when a task is due, so that its status URL can tell a queued task from an expired one. The time is not in
-   * the URL, because a repeated request must get the same response. The write is not awaited, because tasks are also
-   * accepted while Redis is unavailable.
-   */
-  private markAccepted(queue: string, key: string, delayMs: number): void {
-    const mark = this.redis.keys.accepted(queue, key);
-    const dueAt = Math.round(currentTime() + delayMs);
-    this.redis
-      .ask((client) => client.set(mark, dueAt, 'PX', Math.round(delayMs + DAY_MS)))
-      .catch(() => undefined);
   }
 
   /**

@@ -90,7 +90,7 @@ export interface TaskView {
 }
 
 export interface ViewOptions {
-  /** The task was sent so recently that its record cannot have expired. */
+  /** The caller knows that the task was sent, and that its record cannot have expired. */
   readonly isSent?: boolean;
   /** The history shows a wait at a Wait node as `waiting`, instead of as the released `retry_scheduled`. */
   readonly namesWaits?: boolean;

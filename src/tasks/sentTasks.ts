@@ -12,7 +12,6 @@ import { matchesBinding } from '../rabbitmq/routing';
 import type { RedisClient } from '../redis/client';
 import { hasFingerprint, readTask } from '../redis/taskRecord';
 import { locateAnywhere } from './locate';
-import { isRecentIn } from './status';
 
 /**
  * A task as its sender sees it, for example in the output of Dispatch. It has no record until a trigger receives it.
@@ -52,13 +51,12 @@ export class SentTasks {
 
   /** @throws ValidationError if the task's queue is unknown or ambiguous */
   async locate(redis: RedisClient, task: SentTask, vhost?: string): Promise<LocatedTask> {
-    const queue = await this.queueOf(redis, task, vhost);
-    const { queueId, consumer } = queue;
+    const { queueId, consumer } = await this.queueOf(redis, task, vhost);
     const { key, sent, fingerprint, due_at: dueAt, message_id: messageId } = task;
     if (!sent)
       return { queueId, isRecent: false, keyHolder: await holderSince(redis, queueId, task) };
     const windowMs = consumer?.deduplicationMs ?? DAY_MS;
-    const isRecent = isRecentIn(queue, dueAt ? Date.parse(dueAt) : sent.from);
+    const isRecent = currentTime() < (dueAt ? Date.parse(dueAt) : sent.from) + windowMs;
     const record = await readTask(
       redis,
       { queueId, key },

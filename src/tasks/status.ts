@@ -1,7 +1,7 @@
-import { currentTime, DAY_MS } from '../core/time';
+import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
 import { readPause } from '../queues/controls';
-import { type RegisteredQueue, registeredQueues } from '../queues/queues';
+import { registeredQueues } from '../queues/queues';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { reservationIdOf } from '../rateLimiter/reservation';
 import type { RedisClient } from '../redis/client';
@@ -45,14 +45,6 @@ export interface TaskStatus {
 
 /** What the caller knows about a task of which Redis has no record. */
 export type Evidence = 'unknown' | 'sent' | 'in_mailbox';
-
-/**
- * Whether the record of a task cannot have expired yet, so that a missing record means that the task has not started.
- *
- * @param dueAt when the task was sent or, if it was delayed, when it was due (Unix time in ms)
- */
-export const isRecentIn = ({ consumer }: RegisteredQueue, dueAt: number): boolean =>
-  currentTime() < dueAt + (consumer?.deduplicationMs ?? DAY_MS);
 
 /** Whether the lease was released before an execution began. This does not count as an attempt. */
 export const isRequeued = ({

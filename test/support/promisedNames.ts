@@ -253,7 +253,10 @@ function redisKeys(): string[] {
   const keys = new Keys('<prefix>');
   const functions = Object.values(keys).filter((value) => typeof value === 'function');
   const one = (functions as ((...of: string[]) => string)[]).map((make) =>
-    make(...['<name>', '<key>'].slice(0, make.length)).replace(/(?<=:minutes:)\d+$/, '<hour>'),
+    make(...['<name>', '<key>', '<vhost>'].slice(0, make.length)).replace(
+      /(?<=:minutes:)\d+$/,
+      '<hour>',
+    ),
   );
   return [...one, ...keys.group('<name>'), ...keys.rateLimit('<name>')];
 }

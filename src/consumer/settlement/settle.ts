@@ -23,6 +23,7 @@ import { roundDelay } from '../../rabbitmq/delayQueues';
 import { joinedGroup } from '../../messages/grants';
 import { releaseOf } from '../../messages/release';
 import { newWaitLimitId } from '../../messages/waitLimit';
+import { unmarkAccepted } from '../../tasks/accepted';
 import { attemptEntry, failureContext } from './failureContext';
 import { deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';
@@ -239,6 +240,7 @@ export class Settlement {
 
   /** Acks and discards a conversation message that has already been stored or processed. */
   drop(task: Task, state: TaskState, ack: Ack): SettleResult {
+    unmarkAccepted(this.options.redis, this.options.queueId, task.delivery);
     ack(task.delivery.tag);
     return { kind: 'dropped', state };
   }
@@ -258,7 +260,7 @@ export class Settlement {
     cause: DeadLetterCause,
     ack: Ack,
   ): Promise<SettleResult> {
-    const { queue, workflow, publisher, groupProgress, callbacks } = this.options;
+    const { redis, queueId, queue, workflow, publisher, groupProgress, callbacks } = this.options;
     const { reason, message } = cause;
     const failure = failureContext({ ...cause, delivery, queue, workflow, ran: false });
     const deadId = deadLetterIdOf(delivery, queue);
@@ -266,6 +268,7 @@ export class Settlement {
     const child = parseMembership(delivery.headers[HEADER.child]);
     if (child) await groupProgress.count(child, { end: 'dead_lettered', reason, message, deadId });
     await callbacks.refused(delivery.headers, deadId, cause);
+    unmarkAccepted(redis, queueId, delivery);
     ack(delivery.tag);
     return { kind: 'dead_lettered', reason };
   }
@@ -274,6 +277,7 @@ export class Settlement {
   private async followUp(task: Task): Promise<void> {
     const { child, key, delivery } = task;
     const { redis, groupProgress, callbacks, queueId } = this.options;
+    unmarkAccepted(redis, queueId, delivery);
     await callbacks.expect(task);
     const joined = joinedGroup(delivery.headers, key);
     await afterEnd(redis, { queueId, key, child, joined }, groupProgress);

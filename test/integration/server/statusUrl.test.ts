@@ -1,38 +1,127 @@
+import { DAY_MS } from '../../../src/core/time';
 import { encodeToken } from '../../../src/messages/signature';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { withRedis } from '../../../src/redis/client';
 import { type Server, startServer } from '../../../src/server/server';
-import { backdate } from '../../support/statusUrl';
-import { worldForEachTest } from '../../support/world';
+import { cancelSwarm } from '../../../src/tasks/cancelSwarm';
+import { failure } from '../../support/failingRuns';
+import { until } from '../../support/until';
+import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
+
+let mockLaterMs = 0;
+jest.mock('../../../src/core/time', () => {
+  const time = jest.requireActual<{ currentTime(): number }>('../../../src/core/time');
+  return { ...time, currentTime: () => time.currentTime() + mockLaterMs };
+});
 
 const KEY = 'a-key-of-sixteen-characters';
 const world = worldForEachTest();
 let server: Server;
-afterEach(() => server.close());
-
-test('a status URL without a record says queued only while the record cannot have expired', async () => {
+beforeEach(async () => {
+  mockLaterMs = 0;
   await (await world.consume({ deduplicationMs: 60_000 })).close();
   server = await startServer({
     ...{ broker: world.broker, redis: world.redis, env: { KEY }, log: () => undefined },
     intake: { queues: { work: { strict: true } }, clients: { shop: { key_env: 'KEY' } } },
     listen: { host: '127.0.0.1', port: 0 },
   });
+});
+afterEach(() => server.close());
+
+/** Sends the task `shop/a`, and returns its status URL. */
+async function send(): Promise<string> {
   const response = await fetch(`${server.url}/tasks/work`, {
     method: 'POST',
     headers: { authorization: `Bearer ${KEY}` },
-    body: JSON.stringify([
-      { intent: 'x', task_id: 'now' },
-      { intent: 'x', task_id: 'later', delay: 3600 },
-    ]),
+    body: JSON.stringify({
+      intent: 'x',
+      task_id: 'a',
+      data: { chat: '1', text: 'x'.repeat(2000) },
+    }),
   });
-  const { tasks } = (await response.json()) as { tasks: { status_url: string }[] };
-  const ofOlderRelease = (await world.signer()).signText(encodeToken(['task', 'work', 'shop/a']));
-  const urls = [...tasks.map((task) => task.status_url), `${server.url}/tasks/${ofOlderRelease}`];
-  const stateAt = async (url: string) =>
-    ((await (await fetch(url)).json()) as { state: string }).state;
-  const statesAfter = async (ms: number) => {
-    for (const id of ['now', 'later']) await backdate(world, 'work', `shop/${id}`, ms);
-    return await Promise.all(urls.map(stateAt));
-  };
-  expect(await statesAfter(0)).toEqual(['queued', 'queued', 'queued']);
-  expect(await statesAfter(120_000)).toEqual(['unknown', 'queued', 'queued']);
-  expect(await statesAfter(7_200_000)).toEqual(['unknown', 'unknown', 'queued']);
+  return ((await response.json()) as { status_url: string }).status_url;
+}
+
+const stateAt = async (url: string) =>
+  ((await (await fetch(url)).json()) as { state: string }).state;
+const reaches = (url: string, state: string) =>
+  until(`The state ${state}`, async () => (await stateAt(url)) === state);
+
+const expire = () =>
+  withRedis(world.redis, async (redis) => {
+    const { task, messageIndex } = redis.keys;
+    const queueId = await queueIdOfQueue(redis, 'work');
+    await redis.client.del(task(queueId, 'shop/a'), messageIndex(queueId, 'shop/a'));
+  });
+
+describe('a status URL says queued', () => {
+  test('for a task that waits in RabbitMQ for longer than the deduplication window', async () => {
+    const url = await send();
+    expect(await stateAt(url)).toBe('queued');
+    mockLaterMs = 3 * DAY_MS;
+    expect(await stateAt(url)).toBe('queued');
+  });
+
+  test('for a task that is sent again after its record has expired', async () => {
+    const trigger = await world.consume({});
+    const url = await send();
+    await trigger.settled(1);
+    await expire();
+    await reaches(url, 'unknown');
+    await trigger.close();
+    expect(await send()).toBe(url);
+    expect(await stateAt(url)).toBe('queued');
+  });
+
+  test('for a task without a record that an earlier release accepted', async () => {
+    const token = (await world.signer()).signText(encodeToken(['task', 'work', 'shop/a']));
+    expect(await stateAt(`${server.url}/tasks/${token}`)).toBe('queued');
+  });
+});
+
+describe('a status URL says unknown once the record has expired', () => {
+  async function expectExpiry(url: string, state: string): Promise<void> {
+    await reaches(url, state);
+    await expire();
+    await reaches(url, 'unknown');
+  }
+
+  test('of a task that was repeated after it was done', async () => {
+    const trigger = await world.consume({});
+    await send();
+    await trigger.settled(1);
+    await trigger.idle();
+    const url = await send();
+    expect((await trigger.settled(2))[1]?.result.kind).toBe('dropped');
+    await expectExpiry(url, 'done');
+  });
+
+  test('of a dead letter', async () => {
+    const trigger = await world.consume(NO_RETRY, new TestHost(() => failure()));
+    const url = await send();
+    await trigger.settled(1);
+    await expectExpiry(url, 'dead_lettered');
+  });
+
+  test('of a task that was canceled before it arrived', async () => {
+    const url = await send();
+    await withRedis(world.redis, async (redis) => {
+      const queueId = await queueIdOfQueue(redis, 'work');
+      await cancelSwarm(redis, { queueId, key: 'shop/a' }, { stop: false });
+    });
+    await (await world.consume({})).settled(1);
+    await expectExpiry(url, 'canceled');
+  });
+
+  test('of a chat message', async () => {
+    await world.consume({ conversation: { from: 'data.chat', quietMs: 100 } });
+    await expectExpiry(await send(), 'done');
+  });
+});
+
+test('a status URL stops saying queued when the trigger cannot read the message', async () => {
+  const trigger = await world.consume({ message: { maxBytes: 1024 } });
+  const url = await send();
+  expect((await trigger.settled(1))[0]?.result).toMatchObject({ reason: 'too_large' });
+  await reaches(url, 'unknown');
 });

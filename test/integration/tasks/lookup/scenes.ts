@@ -14,7 +14,6 @@ import { beginInPlaceWait } from '../../../../src/tasks/inPlaceWait';
 import { followExecution } from '../../../../src/tasks/runningExecution';
 import { failure } from '../../../support/failingRuns';
 import { child, hostOf, liveToken, SUCCEEDED } from '../../../support/groupWorld';
-import { backdate } from '../../../support/statusUrl';
 import { until } from '../../../support/until';
 import {
   NO_RETRY,
@@ -284,7 +283,6 @@ export const SCENES: Record<string, Scene> = {
     await withRedisOf(stage.world.redis)(({ client, keys }) =>
       Promise.all(stage.ids.map((id) => client.del(keys.task(queueId, keyOf(id))))),
     );
-    for (const id of stage.ids) await backdate(stage.world, stage.queue, keyOf(id), 180_000);
   }),
 
   'retrying before its queue moved to another cluster': ofTask(async (stage) => {
