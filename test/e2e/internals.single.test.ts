@@ -254,6 +254,25 @@ test('if n8n lacks an internal API, "agent-swarm doctor" and the dashboard say w
   }
 });
 
+test('a monitor with the default alerts fires when n8n lacks an internal API that budgets need', async () => {
+  const monitor = {
+    ...node().trigger(''),
+    type: 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger',
+    parameters: { options: { checkIntervalSeconds: 1 } },
+  };
+  const { api } = world.n8n;
+  await sendToChain('without model_callbacks to alert', {});
+  const { message, hint } = await reported('its list of callbacks');
+  const { id: workflowId } = await publish(world.n8n, draft('alerts', [monitor], []));
+  const alert = await until('the alert', async () =>
+    (await api.executions({ workflowId }))
+      .map(({ data }) => data?.resultData.runData.Trigger?.[0]?.data?.main?.[0]?.[0]?.json)
+      .find((one) => one?.text === message),
+  );
+  expect(alert).toMatchObject({ alert: 'missing_internal', status: 'firing', name: 'n8n', hint });
+  await api.deactivate(workflowId);
+});
+
 describe("n8n's Engine 2.0", () => {
   const REFUSAL = "This workflow is set to n8n's Engine 2.0, which Agent Swarm does not support";
   const withEngine = (engineType: 'v1' | 'v2') => ({ executionOrder: 'v1', engineType }) as const;
