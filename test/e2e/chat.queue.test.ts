@@ -1,6 +1,7 @@
 import type { N8nHost } from '../support/n8n';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import { type LlmRequest, type Provider, startProvider } from '../support/provider';
+import { KEEP_COMPLETED_JOBS } from '../support/sharedN8n';
 import { startN8nWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { until } from '../support/until';
@@ -34,7 +35,12 @@ beforeAll(async () => {
     return 200;
   };
   // This file starts its own n8n, because the test kills the main process.
-  world = await startN8nWorld({ mode: 'queue', headless: true, witness: { answer: holdResearch } });
+  world = await startN8nWorld({
+    mode: 'queue',
+    headless: true,
+    env: KEEP_COMPLETED_JOBS,
+    witness: { answer: holdResearch },
+  });
   tasks = await watchTasks(world.keys);
   await publishResearchers();
   await publishChat();

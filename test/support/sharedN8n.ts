@@ -44,7 +44,7 @@ export const EXPRESSION_CACHE = { N8N_EXPRESSION_ENGINE_COMPILE_CACHE: 'true' };
 /**
  * Makes Bull, n8n's job queue, keep completed jobs. By default, a job can complete and be deleted before a busy main
  * process starts waiting for the result. n8n then treats the execution as running forever, and its public API does not
- * list the execution. The task still ends, but a test that polls the API would time out.
+ * list the execution. The task still ends, but a test that polls the API or awaits a webhook's response would time out.
  */
 export const KEEP_COMPLETED_JOBS = { N8N_EXECUTIONS_QUEUE_KEEP_LAST_COMPLETED: '1000' };
 const ENV = {
