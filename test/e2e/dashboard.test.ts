@@ -263,7 +263,9 @@ describe('every dashboard screen, with HTML in names and errors', () => {
     const page = await open('./', { viewport: { width: 1440, height: 900 } });
     const press = async (path: string, button: string, notice: string) => {
       await page.goto(path);
-      await page.locator(button).first().click();
+      // The overview folds its list after four problems, and their number varies between runs.
+      await page.evaluate(`document.querySelector('#problems details')?.setAttribute('open', '')`);
+      await page.locator(`${button}:visible`).first().click();
       await page.getByText(notice).first().waitFor();
     };
     const form = (action: string, value: string) =>
