@@ -45,6 +45,7 @@ export interface TaskLeasesOptions {
 interface LeaseRequest {
   readonly key: string;
   readonly task: Task;
+  readonly rank: number;
   readonly isBehind: boolean;
 }
 
@@ -90,8 +91,8 @@ export class TaskLeases extends Renewals<KeptLease> {
    * @param isBehind whether another delivery in this process is waiting for the same key and must go first
    * @throws UnavailableError while Redis is unavailable
    */
-  async acquireLease(task: Task, isBehind = false): Promise<AcquireLeaseResult> {
-    return await this.batcher.call({ key: task.key, task, isBehind });
+  async acquireLease(task: Task, rank: number, isBehind: boolean): Promise<AcquireLeaseResult> {
+    return await this.batcher.call({ key: task.key, task, rank, isBehind });
   }
 
   /**
@@ -166,7 +167,7 @@ export class TaskLeases extends Renewals<KeptLease> {
     const { settings, redis, queueId, lists, isQueued, lateMs } = this.options;
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = settings;
     const deliveries: string[] = [];
-    for (const { task, isBehind } of all) {
+    for (const { task, rank, isBehind } of all) {
       const fields = lists.fieldsOf(task);
       const texts = [
         task.replays ?? '',
@@ -175,8 +176,8 @@ export class TaskLeases extends Renewals<KeptLease> {
       ];
       if (!texts.some(Boolean)) texts.length = 0;
       const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
-      const rank = isBehind ? '' : Math.round(task.firstSeen);
-      const delivery = `${arrivalOf(task)} ${sent} ${rank} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
+      const time = isBehind ? '' : rank;
+      const delivery = `${arrivalOf(task)} ${sent} ${time} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
       deliveries.push(
         task.messageId,
         `${task.fingerprint} ${delivery} ${texts.length} ${fields.length}`,

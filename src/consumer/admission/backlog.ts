@@ -1,7 +1,7 @@
 import type { Alarm } from '../../core/alarm';
 import { HEADER } from '../../domain/names';
 import type { Task } from '../../domain/task';
-import { deferredFrom, waitingSince } from '../../messages/backlogGroup';
+import { deferredFrom } from '../../messages/backlogGroup';
 import type { Deferrals } from './deferrals';
 import type { Requeue, Spill } from './gate';
 import { RENEWAL } from './holdTimes';
@@ -163,10 +163,10 @@ export class Backlog {
   }
 
   /** Whether older tasks of the same tenant or key may still be in an overflow queue. They must run first. */
-  isBehindLane({ task, turn }: Ticket, group: string): boolean {
+  isBehindLane({ task, turn, rank }: Ticket, group: string): boolean {
     const lane = this.lanes?.find(group);
     if (!lane || turn?.lane === lane.queue || isRetry(task)) return false;
-    return lane.front < waitingSince(task);
+    return lane.front < rank;
   }
 
   /**
@@ -187,7 +187,7 @@ export class Backlog {
       ticket,
       group,
       waiter,
-      position: positionOf(waitingSince(task), task),
+      position: positionOf(ticket.rank, task),
       isCounted: turn?.group !== group,
       isAhead: this.lanes?.find(group) !== undefined && !isRetry(task),
       eviction: undefined,
@@ -310,7 +310,7 @@ export class Backlog {
   }
 
   private spill(ticket: Ticket, group: string, lane: OpenLane): Spill {
-    const arrived = lane.expect(waitingSince(ticket.task));
+    const arrived = lane.expect(ticket.rank);
     this.moving += 1;
     ticket.group = group;
     ticket.onClosed = () => {
@@ -354,7 +354,7 @@ const isRetry = ({ delivery }: Task): boolean => HEADER.attempt in delivery.head
  * - it is a retry, or
  * - it was redelivered, and is at least as old as the task at the front of the overflow queue.
  */
-function hasHadTurn({ task, waitedIn }: Ticket, group: string, { front }: OpenLane): boolean {
+function hasHadTurn({ task, waitedIn, rank }: Ticket, group: string, { front }: OpenLane): boolean {
   if (waitedIn === group || isRetry(task)) return true;
-  return task.delivery.redelivered && waitingSince(task) <= front;
+  return task.delivery.redelivered && rank <= front;
 }

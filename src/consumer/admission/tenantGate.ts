@@ -1,7 +1,7 @@
 import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { Task } from '../../domain/task';
-import { isUrgent, keyGroupOf, tenantGroupOf, waitingSince } from '../../messages/backlogGroup';
+import { isUrgent, keyGroupOf, tenantGroupOf } from '../../messages/backlogGroup';
 import type { Backlog, Place } from './backlog';
 import { PASS, type Requeue, type Spill, type Verdict } from './gate';
 import { type HoldSettings, holdUntil } from './holdTimes';
@@ -55,7 +55,7 @@ export class TenantGate {
     const { settings, permits, waitQueues, backlog } = this.options;
     const { task, signal } = ticket;
     const name = permits.nameOf(task);
-    const position = positionOf(waitingSince(task), task, precedenceOf(task));
+    const position = positionOf(ticket.rank, task, precedenceOf(task));
     const until = holdUntil('tenant', task, settings);
     let waiter: Waiter | undefined;
     let place: Place | undefined;

@@ -1,6 +1,6 @@
 import type { RunResult } from '../../domain/outcome';
 import type { Task } from '../../domain/task';
-import { groupIn } from '../../messages/backlogGroup';
+import { groupIn, waitingSince } from '../../messages/backlogGroup';
 
 /** What a delivery can wait for. `holdTimes.ts` limits each wait. */
 export type Wait =
@@ -73,6 +73,8 @@ export class Ticket {
   stage: TicketStage = 'admission';
   waitsFor: Wait | undefined;
   readonly permits: Permit[] = [];
+  /** Orders the waiting tasks, in this process and in Redis. */
+  readonly rank: number;
   /**
    * The tenant or idempotency key that is holding up the task. It is written to a header when the message is requeued
    * or moved, so that the task does not go to the back of the line when it returns.
@@ -92,7 +94,9 @@ export class Ticket {
     readonly slot: Slot,
     readonly signal: AbortSignal,
     readonly turn?: LaneTurn,
-  ) {}
+  ) {
+    this.rank = waitingSince(task);
+  }
 
   /**
    * The tenant or idempotency key that the message was waiting on when it was requeued or moved to an overflow queue.

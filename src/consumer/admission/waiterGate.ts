@@ -5,7 +5,7 @@ import { healthSignalOf } from '../../domain/failures';
 import type { Task } from '../../domain/task';
 import type { Holder } from '../../groups/slotDeadlock';
 import { RENEW_WAITER_MS, Waiters } from '../../groups/waiters';
-import { keyGroupOf, parentGroupOf, waitingSince } from '../../messages/backlogGroup';
+import { keyGroupOf, parentGroupOf } from '../../messages/backlogGroup';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { Backlog, Place } from './backlog';
 import { PASS, type Requeue, type Spill, type Verdict } from './gate';
@@ -91,7 +91,7 @@ export class WaiterGate {
   ): Promise<Verdict<Requeue | Spill>> {
     const { settings, waitQueues, backlog } = this.options;
     const { task, signal } = ticket;
-    const position = positionOf(waitingSince(task), task);
+    const position = positionOf(ticket.rank, task);
     const waiter = waitQueues.join(name, new Waiter(position));
     waiter.until = holdUntil('n8n_slot', task, settings);
     let place: Place | undefined;

@@ -3,7 +3,7 @@ import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { EmitEvent } from '../../domain/events';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { AcquireLeaseResult, Task, WithoutRun } from '../../domain/task';
-import { keyGroupOf, waitingSince } from '../../messages/backlogGroup';
+import { keyGroupOf } from '../../messages/backlogGroup';
 import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { TaskLeases } from '../../tasks/leases';
@@ -97,7 +97,7 @@ export class WaitingRoom {
     const { task, slot, signal } = ticket;
     const name = redis.keys.task(queueId, task.key);
     const group = keyGroupOf(task);
-    const position = positionOf(waitingSince(task), task);
+    const position = positionOf(ticket.rank, task);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
     let stallsAt = Infinity;
@@ -110,7 +110,10 @@ export class WaitingRoom {
       for (let hasPassed = false; ;) {
         const refusal = hasPassed ? undefined : await passGates(gates, ticket, undefined);
         if (refusal) return refusal;
-        const found = await waitForRedis(() => taskLeases.acquireLease(task, isBehind()), signal);
+        const found = await waitForRedis(
+          () => taskLeases.acquireLease(task, ticket.rank, isBehind()),
+          signal,
+        );
         if (found.kind !== 'lease_held' && found.kind !== 'waiting_for_key') {
           return this.report(task, isNew ? found : asKnownDuplicate(found), span);
         }
