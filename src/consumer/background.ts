@@ -38,7 +38,7 @@ const JOBS = {
   /** Renews the reservations of the trigger's rate limit. */
   reservations: 'idle',
   /** Wakes the deliveries that wait in this process. */
-  waitingRoom: 'idle',
+  scheduler: 'idle',
   /** Records an outage for monitoring, and releases the waiting retries when it ends. */
   outage: 'idle',
   /** Passes on the outcomes that nodes report, and settles those reported after a Wait node. */

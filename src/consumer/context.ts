@@ -173,15 +173,14 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     tenantWindowMs: options.tenantWindowMs,
     prefetch: () => autoPrefetch.prefetch,
   });
-  const { slots, backlog, waitingRoom, leasedGates } = admission;
+  const { driver, leasedGates } = admission;
 
   let running = 0;
   const path: DeliveriesContext = {
     settings,
     waitForRedis,
     emit,
-    slots,
-    waitingRoom,
+    driver,
     leasedGates,
     payloads,
     lists,
@@ -257,7 +256,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     counters: queueCounters.job(() => ({
       running,
       all: deliveries.inFlight.size,
-      oldestSentAt: backlog.oldestSentAt,
+      oldestSentAt: driver.oldestSentAt,
     })),
   });
   return {
@@ -265,7 +264,6 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     redis,
     queueId,
     jobs,
-    backlog,
     deliveries,
     conversations,
     autoPrefetch,

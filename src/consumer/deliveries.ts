@@ -118,7 +118,10 @@ export class Deliveries {
   async process(delivery: Delivery, channel: SessionChannel): Promise<SettleResult | undefined> {
     const { ctx } = this;
     const tracked: Tracked = { delivery };
-    const onTicket = (ticket: Ticket) => (tracked.ticket = ticket);
+    const onTicket = (ticket: Ticket) => {
+      tracked.ticket = ticket;
+      channel.onTicket?.(ticket);
+    };
     const result = inConsumerSpan(delivery, ctx.settings.topology.queue, (traced, span) =>
       processDelivery(traced, { ...channel, span, onTicket }, ctx).catch((error: unknown) =>
         this.fail(error, traced, channel),

@@ -1,6 +1,7 @@
 import type { Delivery } from '../domain/message';
 import { HEADER } from '../domain/names';
-import type { Ticket, TicketStage, Wait } from './admission/ticket';
+import type { Wait } from '../domain/waits';
+import type { Ticket, TicketStage } from './admission/ticket';
 import type { JobName } from './background';
 
 /** The key of the method of `Consumer` that returns its `TriggerState`. A symbol keeps it out of the public API. */
@@ -48,7 +49,7 @@ export function deliveryState(delivery: Delivery, at: Stage | Ticket): DeliveryS
     messageId,
     isRetry,
     taskId: at.task.reference.task_id,
-    waitsFor: at.slot.isWaiting ? 'slot' : at.waitsFor,
-    fromLane: at.turn?.lane,
+    waitsFor: at.step === 'needs_slot' ? 'slot' : at.waitsFor,
+    fromLane: at.arrival.fromLane,
   };
 }

@@ -7,12 +7,13 @@ import type { ConsumerSettings } from '../domain/settings';
 import type { SettleResult } from '../domain/task';
 import { withGroup } from '../messages/backlogGroup';
 import { decode } from '../messages/decode';
+import { withPlace } from '../messages/rank';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import type { WaitForRedis } from '../redis/client';
 import type { ConsumerSpan } from '../telemetry/consumerSpan';
 import type { Admission } from './admission/createAdmission';
 import { passGates } from './admission/gate';
-import { type LaneTurn, Ticket } from './admission/ticket';
+import type { LaneSource, Ticket } from './admission/ticket';
 import { LeasedRun, type RunContext } from './runs';
 import type { LeasedTask, Settlement } from './settlement/settle';
 import type { ListWriter } from '../tasks/lists/listWriter';
@@ -22,8 +23,8 @@ export interface DeliveryChannel {
   readonly ack: Ack;
   readonly signal: AbortSignal;
   readonly span?: ConsumerSpan;
-  /** Reports progress to the reader of the overflow queue that the delivery came from, if any. */
-  readonly turn?: LaneTurn;
+  /** The overflow queue that the delivery came from, if any. */
+  readonly source?: LaneSource;
   /** Receives the delivery's ticket, which shows its progress. */
   readonly onTicket?: (ticket: Ticket) => void;
   /** Called when processing is interrupted before the delivery has been settled. */
@@ -31,7 +32,7 @@ export interface DeliveryChannel {
 }
 
 /** The dependencies of `processDelivery`. */
-export interface DeliveryContext extends Pick<Admission, 'slots' | 'waitingRoom' | 'leasedGates'> {
+export interface DeliveryContext extends Pick<Admission, 'driver' | 'leasedGates'> {
   readonly settings: ConsumerSettings;
   readonly waitForRedis: WaitForRedis;
   readonly payloads: TaskPayloads;
@@ -60,26 +61,34 @@ export async function processDelivery(
   channel: DeliveryChannel,
   ctx: DeliveryContext,
 ): Promise<SettleResult | undefined> {
-  const { ack, signal, span, turn } = channel;
-  const { slots, waitingRoom, settlement } = ctx;
+  const { ack, signal, span, source } = channel;
+  const { driver, settlement } = ctx;
   const decoded = decode(delivery, ctx.settings);
   if (decoded.kind === 'unreadable') {
     return await settlement.deadLetterUnrecorded(delivery, decoded, ack);
   }
   const { task } = decoded;
-  const ticket = new Ticket(task, slots.slotOf(task, signal), signal, turn);
+  const ticket = driver.ticketFor(task, signal, source);
   channel.onTicket?.(ticket);
   let hadLease = false;
   try {
     for (let isNew = true; ; isNew = false) {
-      const entered = await waitingRoom.enter(ticket, span, isNew);
+      const entered = await driver.enter(ticket, span, isNew);
       ticket.reach(entered.kind === 'acquired' ? 'leased' : 'settling');
       if (entered.kind === 'spill') {
-        await settlement.moveTo(withGroup(task, ticket.group), entered.lane, ack);
+        await settlement.moveTo(
+          withGroup(withPlace(task, ticket.arrival.rank), ticket.group),
+          entered.lane,
+          ack,
+        );
         return undefined;
       }
       if (entered.kind === 'requeue') {
-        return await settlement.requeueLater(withGroup(task, ticket.group), entered.delayMs, ack);
+        return await settlement.requeueLater(
+          withGroup(withPlace(task, ticket.arrival.rank), ticket.group),
+          entered.delayMs,
+          ack,
+        );
       }
       hadLease = true;
       const result =
@@ -95,7 +104,7 @@ export async function processDelivery(
     channel.interrupted?.(delivery.tag, hadLease);
     throw error;
   } finally {
-    ticket.close();
+    driver.close(ticket);
   }
 }
 
@@ -125,7 +134,7 @@ async function processLeased(
       return await settlement.requeueLater(requeued, refusal.delayMs, ack);
     }
     if (refusal) return await settlement.settle(leased, refusal, ack);
-    ticket.turn?.runs();
+    ctx.driver.step({ kind: 'started', entry: ticket });
 
     const loaded = await ctx.payloads.load(task, signal);
     if (loaded.kind === 'not_loaded') {

@@ -1,6 +1,6 @@
 import type { ConsumerSettings } from '../domain/settings';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
-import type { Backlog } from './admission/backlog';
+import type { Backlog } from './admission/driver';
 
 /**
  * The extra prefetch grows to this multiple of the number of waiting deliveries. Each resize registers or cancels a
@@ -67,7 +67,7 @@ export class ReadAhead {
 
   private follow(): void {
     const { backlog, headroom } = this.options;
-    const used = backlog.count + backlog.moving;
+    const used = backlog.size;
     this.peak = Math.max(this.peak, used);
     this.growIfShort();
     // Skip the periodic check during a resize, when `channel.capacity` is temporarily too low. The check would start
@@ -86,7 +86,7 @@ export class ReadAhead {
 
   private growIfShort(): void {
     const { backlog } = this.options;
-    const used = backlog.count + backlog.moving;
+    const used = backlog.size;
     if (used <= this.extra * GROW_AT || this.extra >= backlog.capacity) return;
     // Growing the prefetch may require replacing the RabbitMQ consumer. Do that only once its prefetch is full, so that
     // no messages are in transit. Messages in transit to a cancelled consumer are redelivered out of order.

@@ -61,7 +61,7 @@ export async function openSession(
   closing: AbortSignal,
 ): Promise<ConsumerSession> {
   const { ctx, router, consumerTimeoutMs } = options;
-  const { autoPrefetch, waitingRoom, deliveries, controls, handBack } = ctx;
+  const { autoPrefetch, driver, deliveries, controls, handBack } = ctx;
   if (!controls.isPaused) await handBack.prepare();
   if (controls.isPaused) return pausedSession(ctx, closing);
   const stopped = new AbortController();
@@ -71,8 +71,7 @@ export async function openSession(
   const { signal } = stopped;
   // Every waiting delivery adds an abort listener, so disable Node's listener leak warning.
   setMaxListeners(0, signal);
-  // When the session stops, wake every delivery in `waitingRoom`, so that they need no abort listeners of their own.
-  signal.addEventListener('abort', () => waitingRoom.wakeAll());
+  signal.addEventListener('abort', () => driver.endSession());
   const closed = () => {
     stopped.abort();
     end('');

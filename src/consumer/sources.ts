@@ -5,8 +5,6 @@ import { laneOf } from '../domain/names';
 import type { ConsumerSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
-import type { Slots } from './admission/slots';
-import type { WaitingRoom } from './admission/waitingRoom';
 import type { ConversationCollector } from './collector';
 import type { ControlWatcher } from './controlWatcher';
 import type { Deliveries, SessionChannel } from './deliveries';
@@ -41,12 +39,10 @@ const CONVERSATION_HEADROOM = 10;
 /** The consumer components needed by a session (one period of consuming on a RabbitMQ connection). */
 export interface SessionContext extends Pick<
   SpillLanesOptions,
-  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'backlog' | 'jobs'
+  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'driver' | 'jobs'
 > {
   readonly settings: ConsumerSettings;
   readonly autoPrefetch: AutoPrefetch;
-  readonly slots: Slots;
-  readonly waitingRoom: WaitingRoom;
   readonly deliveries: Deliveries;
   readonly controls: ControlWatcher;
   readonly handBack: HandBack;
@@ -86,11 +82,16 @@ export async function openQueue(
 function adaptPrefetch(
   channel: ConsumerChannel,
   { prefetch, headroom }: { readonly prefetch: number; readonly headroom: number },
-  { settings, backlog, autoPrefetch, slots, jobs }: SessionContext,
+  { settings, driver, autoPrefetch, jobs }: SessionContext,
   signal: AbortSignal,
 ): void {
-  const readAhead = new ReadAhead(channel, prefetch, { settings, backlog, headroom }, signal);
-  jobs.add('prefetch', autoPrefetch.job(readAhead, prefetch, slots), signal);
+  const readAhead = new ReadAhead(
+    channel,
+    prefetch,
+    { settings, backlog: driver, headroom },
+    signal,
+  );
+  jobs.add('prefetch', autoPrefetch.job(readAhead, prefetch, driver), signal);
 }
 
 /**
@@ -142,13 +143,13 @@ export async function openLanes(
   router: TenantRouter,
   signal: AbortSignal,
 ): Promise<void> {
-  const { settings, autoPrefetch, backlog, deliveries, slots, jobs } = ctx;
+  const { settings, autoPrefetch, driver, deliveries, jobs } = ctx;
   const { queue } = settings.topology;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
   const poller = new LanePoller({
     router,
     settings,
-    slots: () => autoPrefetch.prefetch + Math.min(backlog.count + backlog.moving, backlog.capacity),
+    slots: () => autoPrefetch.prefetch + Math.min(driver.size, driver.capacity),
     async pull(lane) {
       const delivery = await pulled.pull(laneOf(queue, lane));
       return delivery && (await deliveries.verify(delivery, channel));
@@ -166,8 +167,8 @@ export async function openLanes(
     if (await deliveries.route(delivery, sourceChannel, choose)) poller.filled(lane);
   });
   const polled = { resize: () => Promise.resolve(poller.filled()) };
-  backlog.onChange(() => poller.filled(), signal);
-  jobs.add('prefetch', autoPrefetch.job(polled, autoPrefetch.prefetch, slots), signal);
+  driver.onChange(() => poller.filled(), signal);
+  jobs.add('prefetch', autoPrefetch.job(polled, autoPrefetch.prefetch, driver), signal);
   // Ignore the error: the poller rejects when its channel closes, which ends the session anyway.
   poller.work(signal).catch(() => undefined);
 }
@@ -175,7 +176,7 @@ export async function openLanes(
 /** Creates `SpillLanes`, the manager of the overflow queues. Their channel is opened on the first read. */
 export function createSpillLanes(
   open: Open,
-  { settings, redis, queueId, waitForRedis, emit, jobs, backlog, deliveries }: SessionContext,
+  { settings, redis, queueId, waitForRedis, emit, jobs, driver, deliveries }: SessionContext,
   {
     access,
     first,
@@ -201,7 +202,7 @@ export function createSpillLanes(
     waitForRedis,
     emit,
     jobs,
-    backlog,
+    driver,
     access,
     first,
     count,
@@ -209,8 +210,13 @@ export function createSpillLanes(
     queue,
     mayRun: fitsBrokerTimeout(settings),
     pull: async (lane) => await (await opened()).consumerChannel.pull(lane),
-    take: (delivery, turn) =>
-      verified(delivery, (known, channel) => deliveries.process(known, { ...channel, turn })),
+    take: (delivery, source) =>
+      new Promise((resolve) => {
+        const onTicket = () => resolve();
+        void verified(delivery, (known, channel) =>
+          deliveries.process(known, { ...channel, source, onTicket }),
+        ).then(resolve);
+      }),
     giveBack: (delivery) =>
       verified(delivery, (known, channel) => deliveries.route(known, channel, () => queue)),
   };

@@ -4,7 +4,7 @@ import { laneOf } from '../domain/names';
 import { rememberLanes } from '../queues/queues';
 import { type LaneRequest, lendSpillLanes, type Loan } from '../queues/spillLanes';
 import type { RedisClient, WaitForRedis } from '../redis/client';
-import type { Lanes, OpenLane } from './admission/backlog';
+import type { Lanes } from './admission/driver';
 import type { TriggerJobs } from './background';
 import type { LaneAccess } from './setup/laneAccess';
 import { SpillLane, type SpillLaneOptions } from './spillLane';
@@ -63,12 +63,12 @@ export class SpillLanes implements Lanes {
   ) {}
 
   /**
-   * Finds out which tenant or key uses each existing overflow queue. Afterwards, `Backlog` can move waiting tasks into
-   * overflow queues. Call this before subscribing to the task queue.
+   * Finds out which tenant or key uses each existing overflow queue. Afterwards, the scheduler can move waiting tasks
+   * into overflow queues. Call this before subscribing to the task queue.
    */
   async prepare(existing: readonly number[]): Promise<void> {
+    if (!this.signal.aborted) this.options.driver.attach(this);
     for (const number of existing) await this.create(number).peek();
-    this.options.backlog.attach(this, this.signal);
   }
 
   /** Starts reading the overflow queues. Call this after subscribing to the task queue. */
@@ -87,23 +87,21 @@ export class SpillLanes implements Lanes {
     for (const lane of this.lanes.values()) this.read(lane, HEAD_START_MS);
   }
 
-  find(group: string): OpenLane | undefined {
-    for (const lane of this.lanes.values()) if (lane.group === group) return lane;
-    return undefined;
+  named(queue: string): SpillLane | undefined {
+    return [...this.lanes.values()].find((lane) => lane.queue === queue);
   }
 
-  async open(group: string): Promise<OpenLane | undefined> {
-    const known = this.find(group);
-    if (known || performance.now() < this.nextRequestAt) return known;
+  async borrow(group: string): Promise<string | undefined> {
+    if (performance.now() < this.nextRequestAt) return undefined;
     try {
-      return await this.borrow(group);
+      return await this.request(group);
     } catch (error) {
       if (!this.signal.aborted) this.options.onLost(error);
       return undefined;
     }
   }
 
-  private async borrow(group: string): Promise<OpenLane | undefined> {
+  private async request(group: string): Promise<string | undefined> {
     const { redis, queueId, waitForRedis, access, emit } = this.options;
     const request = this.requestFor(group);
     const lend = () => lendSpillLanes(redis, queueId, this.loans(), request);
@@ -119,14 +117,13 @@ export class SpillLanes implements Lanes {
     if (!(await access.create(number))) {
       this.missing.set(number, performance.now() + MISSING_PAUSE_MS);
       this.released.push({ lane: number, group, ms: 0 });
-      return await this.borrow(group);
+      return await this.request(group);
     }
     // The new overflow queue may raise the number of lane queues (`<queue>.lane.<n>`). Record that number in Redis, so
     // that monitoring includes the new queue, and triggers with other settings can find and drain it.
     await waitForRedis(() => rememberLanes(redis, queueId, number + 1), this.signal);
-    const lane = this.laneNumbered(number);
-    lane.group = group;
-    emit('backlog_spilled', { group, lane: lane.queue });
+    const lane = this.laneNumbered(number).queue;
+    emit('backlog_spilled', { group, lane });
     return lane;
   }
 
@@ -158,7 +155,7 @@ export class SpillLanes implements Lanes {
    * Renews this process's overflow queue assignments in Redis, and starts reading queues that other processes added.
    */
   private async renew(): Promise<void> {
-    const { redis, queueId, first, access } = this.options;
+    const { redis, queueId, first, access, driver } = this.options;
     const loans = this.loans();
     const { groups } = await lendSpillLanes(redis, queueId, loans);
     // Record the number of lane queues (`<queue>.lane.<n>`) again, in case Redis has lost its data.
@@ -169,7 +166,9 @@ export class SpillLanes implements Lanes {
       const loan = loans.findLast((one) => one.lane === number);
       // If Redis has reassigned this overflow queue to another tenant or key, update the local owner. Tasks that the
       // previous owner left in the queue are still read.
-      if (lane?.group !== undefined && lane.group === loan?.group && owner) lane.group = owner;
+      if (lane?.group !== undefined && lane.group === loan?.group && owner) {
+        driver.step({ kind: 'lane_reassigned', lane: lane.queue, group: owner });
+      }
       if (lane || number < first || this.isMissing(number)) continue;
       if (await access.exists(number)) this.laneNumbered(number);
       // The overflow queue does not exist. Mark it as missing only if it is unassigned: if Redis has assigned it to a
@@ -190,13 +189,15 @@ export class SpillLanes implements Lanes {
   private read(lane: SpillLane, afterMs: number): void {
     const { signal } = this;
     sleep(afterMs, signal)
-      .then(() => lane.read(signal))
+      .then(() => lane.read())
       .catch((error: unknown) => signal.aborted || this.options.onLost(error));
   }
 
   private create(number: number): SpillLane {
-    const lane = new SpillLane(laneOf(this.options.queue, number), this.options, (group) => {
-      if (lane.group === undefined) this.released.push({ lane: number, group, ms: RELEASE_MS });
+    const queue = laneOf(this.options.queue, number);
+    const lane = new SpillLane(queue, this.options, this.signal, (group) => {
+      if (group !== undefined && lane.group === undefined)
+        this.released.push({ lane: number, group, ms: RELEASE_MS });
       this.options.jobs.request('spillLanes');
     });
     this.lanes.set(number, lane);

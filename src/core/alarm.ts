@@ -1,12 +1,7 @@
 /** Lets a loop sleep until other code calls `wake`. A wake-up that arrives while the loop is busy is not lost. */
 export class Alarm {
   private isWoken = false;
-  private isWaiting = false;
   private resolve = (): void => undefined;
-
-  get isAsleep(): boolean {
-    return this.isWaiting && !this.isWoken;
-  }
 
   /**
    * Resolves at the next `wake`, or immediately if `wake` has been called since the previous wait ended.
@@ -16,10 +11,8 @@ export class Alarm {
   async woken(at = 0): Promise<void> {
     const timer =
       at > 0 ? setTimeout(() => this.wake(), Math.max(0, at - performance.now())) : undefined;
-    this.isWaiting = true;
     if (!this.isWoken) await new Promise<void>((resolve) => (this.resolve = resolve));
     clearTimeout(timer);
-    this.isWaiting = false;
     this.isWoken = false;
   }
 

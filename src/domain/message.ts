@@ -26,8 +26,13 @@ export interface Delivery {
   readonly redelivered: boolean;
   /** True if the message was redelivered only because its queue was paused, and its task never started. */
   readonly isUnstarted?: boolean;
+  /** The message's rank, if it has already been determined. */
+  readonly rank?: Rank | undefined;
   readonly tag: DeliveryTag;
 }
+
+/** A message's place in the order of sending. Ranks are compared as strings. See `messages/rank.ts`. */
+export type Rank = string;
 
 export interface DeliveryTag {
   readonly epoch: number;

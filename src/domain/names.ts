@@ -100,6 +100,8 @@ export const HEADER = {
    * one-element array that identifies that tenant or key: see `backlogGroup.ts`.
    */
   backlog: 'x-swarm-backlog',
+  /** Set on a task that a trigger republished before it started, so that it keeps its rank: see `rank.ts`. */
+  place: 'x-swarm-place',
   /**
    * If present, the tenant is read from the body even if the trigger normally uses the routing key. The value gives the
    * tenant's source:

@@ -26,13 +26,6 @@ export const parentGroupOf = (task: Task): string =>
   `parents:${task.child?.group ?? ''}:${tenantGroupOf(task)}`;
 
 /**
- * Returns the timestamp by which waiting tasks are ordered (Unix time in ms). A redelivered message without a timestamp
- * gets 0, so that it sorts ahead of the messages that a trigger has republished, which always have a timestamp.
- */
-export const waitingSince = ({ delivery, sentAt, firstSeen }: Task): number =>
-  Math.round(delivery.redelivered ? (sentAt ?? 0) : firstSeen);
-
-/**
  * Returns the backlog header value for a deferred task. A task is deferred when the trigger takes it out of `group` and
  * requeues it with a delay.
  */

@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
 
 import { serializeMembership } from '../domain/groups';
+import type { Rank } from '../domain/message';
 import { HEADER } from '../domain/names';
 import { conversationHeaderOf } from '../messages/conversation';
+import { timeOfRank } from '../messages/rank';
 import { isWaitLimitId } from '../messages/waitLimit';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
@@ -45,7 +47,7 @@ export interface TaskLeasesOptions {
 interface LeaseRequest {
   readonly key: string;
   readonly task: Task;
-  readonly rank: number;
+  readonly rank: Rank;
   readonly isBehind: boolean;
 }
 
@@ -91,7 +93,7 @@ export class TaskLeases extends Renewals<KeptLease> {
    * @param isBehind whether another delivery in this process is waiting for the same key and must go first
    * @throws UnavailableError while Redis is unavailable
    */
-  async acquireLease(task: Task, rank: number, isBehind: boolean): Promise<AcquireLeaseResult> {
+  async acquireLease(task: Task, rank: Rank, isBehind: boolean): Promise<AcquireLeaseResult> {
     return await this.batcher.call({ key: task.key, task, rank, isBehind });
   }
 
@@ -176,7 +178,7 @@ export class TaskLeases extends Renewals<KeptLease> {
       ];
       if (!texts.some(Boolean)) texts.length = 0;
       const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
-      const time = isBehind ? '' : rank;
+      const time = isBehind ? '' : timeOfRank(rank);
       const delivery = `${arrivalOf(task)} ${sent} ${time} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
       deliveries.push(
         task.messageId,

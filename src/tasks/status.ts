@@ -1,5 +1,6 @@
 import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
+import type { Wait } from '../domain/waits';
 import { readPause } from '../queues/controls';
 import { registeredQueues } from '../queues/queues';
 import { RateLimits } from '../rateLimiter/rateLimits';
@@ -27,14 +28,14 @@ export const STATUSES = {
   canceled: 'canceled',
 } as const;
 
-/** The reasons why a task's execution has not begun yet, with the wording shown to users. */
+/** The waits that a task's status can show, with their wording. Redis has no record of the others. */
 export const WAITS = {
   tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
   pause: 'its queue to be resumed',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
   worker: 'an n8n worker',
-} as const;
+} as const satisfies Partial<Record<Wait, string>>;
 
 export type TaskWait = keyof typeof WAITS;
 

@@ -1,8 +1,9 @@
 import type { DeadLetterCause } from '../../domain/task';
+import type { Requeue } from './exits';
 import type { Permit, Ticket } from './ticket';
 
 /**
- * A gate is an admission check that a task must pass before it runs. It may make the task wait, up to the limits in
+ * A gate is an admission check that a task must pass once it has its lease. It may make the task wait, up to the limits in
  * `holdTimes.ts`. The order of the gates is defined in `createAdmission.ts`.
  *
  * @throws ClosedError when `ticket.signal` aborts. A gate that throws this error leaves no resources to release.
@@ -19,18 +20,6 @@ export interface Pass {
   readonly permit?: Permit | undefined;
 }
 
-/** The task cannot run now. Its message returns to the queue after a delay, and no attempt is used up. */
-export interface Requeue {
-  readonly kind: 'requeue';
-  readonly delayMs: number;
-}
-
-/** The task cannot run yet, and moves to the back of the overflow queue in RabbitMQ that `lane` names. */
-export interface Spill {
-  readonly kind: 'spill';
-  readonly lane: string;
-}
-
 /**
  * The task must never run. An admission check may reject a task only while the task's lease is held, because the
  * rejection cannot be recorded without the lease.
@@ -39,7 +28,7 @@ export type Reject =
   | { readonly kind: 'canceled' }
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };
 
-export type Refusal = Requeue | Spill | Reject;
+export type Refusal = Requeue | Reject;
 
 export const PASS: Pass = { kind: 'pass' };
 

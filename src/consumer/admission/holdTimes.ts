@@ -1,7 +1,7 @@
 import { type ConsumerSettings, TIMEOUT_MARGIN_MS } from '../../domain/settings';
 import type { Task } from '../../domain/task';
-import type { Requeue } from './gate';
-import type { Wait } from './ticket';
+import type { DeliveryWait } from '../../domain/waits';
+import type { Requeue } from './exits';
 
 /*
  * Limits how long a waiting delivery stays unacknowledged (its hold time) before it is requeued. If one delivery
@@ -62,12 +62,16 @@ export const RENEWAL: Requeue = { kind: 'requeue', delayMs: 800 };
 export const MAX_RATE_LIMIT_DELAY_MS = 5 * 60_000;
 
 /** Returns the deadline (`performance.now()`) at which a delivery must stop waiting and be requeued. */
-export function holdUntil(wait: Wait, task: Task, settings: HoldSettings): number {
+export function holdUntil(wait: DeliveryWait, task: Task, settings: HoldSettings): number {
   const longestMs = Math.max(settings.taskTimeoutMs, OVERRUN_MS);
   return task.arrivedAt + Math.min(holdMsFor(wait, task, settings), longestMs);
 }
 
-function holdMsFor(wait: Wait, task: Task, { holdMs, taskTimeoutMs }: HoldSettings): number {
+function holdMsFor(
+  wait: DeliveryWait,
+  task: Task,
+  { holdMs, taskTimeoutMs }: HoldSettings,
+): number {
   switch (wait) {
     case 'n8n_slot':
     case 'tenant':

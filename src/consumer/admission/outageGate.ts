@@ -14,7 +14,8 @@ import {
 } from '../../queues/outage';
 import { releaseAfterOutage } from '../../tasks/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
-import type { Requeue, Verdict } from './gate';
+import type { Requeue } from './exits';
+import type { Verdict } from './gate';
 import { holdUntil, RENEWAL } from './holdTimes';
 import type { Permit, Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../domain/failures';

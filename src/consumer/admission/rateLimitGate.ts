@@ -10,7 +10,8 @@ import {
   type Waits,
 } from '../../rateLimiter/waitForCapacity';
 import { reservationIdOf } from '../../rateLimiter/reservation';
-import { PASS, type Reject, type Requeue, type Verdict } from './gate';
+import type { Requeue } from './exits';
+import { PASS, type Reject, type Verdict } from './gate';
 import { type HoldSettings, holdUntil, MAX_RATE_LIMIT_DELAY_MS, REQUEUE } from './holdTimes';
 import type { Permit, StartedRun, Ticket } from './ticket';
 

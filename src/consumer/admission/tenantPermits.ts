@@ -2,12 +2,16 @@ import type { Job } from '../../core/jobs';
 import { DAY_MS } from '../../core/time';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { Task } from '../../domain/task';
+import { tenantGroupOf } from '../../messages/backlogGroup';
+import { timeOfRank } from '../../messages/rank';
 import { Batcher } from '../../redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { renewalJob, Renewals } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import { lua } from '../../redis/scriptTypes';
-import type { Permit } from './ticket';
+import type { Limit, PermitReply, PermitRequest } from './limit';
+import type { Demand } from './scheduler/entry';
+import type { Permit, Ticket } from './ticket';
 import type { IdWriter } from '../../tasks/ids/idWriter';
 
 export interface TenantPermitsOptions {
@@ -22,14 +26,6 @@ export interface TenantPermitsOptions {
   /** The time window of `tenantPerMinute`. Defaults to one minute. */
   readonly windowMs?: number | undefined;
 }
-
-export type AcquirePermitResult =
-  | { readonly kind: 'granted'; readonly permit: Permit }
-  /**
-   * The tenant is at its limit. `waitMs` is the time until it can start another task, or 0 if that is unknown. On 0,
-   * wait for a notification or the next poll.
-   */
-  | { readonly kind: 'refused'; readonly waitMs: number };
 
 /** A permit of a tenant's semaphore, which a task is requesting or already holds. */
 interface Holding {
@@ -51,6 +47,8 @@ type Operation = Pick<Holding, 'task' | 'holder'> &
   );
 
 const MINUTE_MS = 60_000;
+/** The distance between priority classes in Redis. It exceeds any timestamp, so a higher class always sorts first. */
+const LEAD_MS = 2 ** 43;
 /**
  * TTL of the "waiting for tenant" status marker. It is long because nothing renews the marker while the task waits in
  * an overflow queue in RabbitMQ.
@@ -58,13 +56,13 @@ const MINUTE_MS = 60_000;
 const WAIT_RECORD_TTL_MS = DAY_MS;
 
 /**
- * Per-tenant semaphores in Redis, shared by all processes. A permit belongs to one delivery, and expires unless it is
- * renewed.
+ * Limits how many tasks of a tenant run concurrently and start per minute, with semaphores in Redis that all processes
+ * share. A permit belongs to one delivery, and expires unless it is renewed.
  *
  * Operations are sent to Redis in order, through a single `Batcher`. A permit is therefore released before the next
  * waiting task asks for it.
  */
-export class TenantPermits {
+export class TenantPermits implements Limit {
   private readonly renewals: Renewals<Holding>;
   private readonly batcher = new Batcher<Operation, number>((all) => this.apply(all));
   private holders = 0;
@@ -80,29 +78,22 @@ export class TenantPermits {
     return renewalJob(this.renewals, this.options.settings.leaseMs / 3);
   }
 
-  /**
-   * Returns the Redis key of the tenant's semaphore. The key also identifies the semaphore in the pub/sub notifications
-   * that wake waiting tasks.
-   */
-  nameOf({ reference }: Task): string {
-    const { redis, queueId } = this.options;
-    return redis.keys.tenant(queueId, reference.tenant ?? '').permits;
+  /** The line is named after the Redis key of the tenant's semaphore, as are the notifications that wake it. */
+  demandOf(task: Task): Demand | undefined {
+    const { tenant } = task.reference;
+    if (!tenant) return undefined;
+    const { redis, queueId, settings } = this.options;
+    return {
+      wait: 'tenant',
+      line: redis.keys.tenant(queueId, tenant).permits,
+      group: tenantGroupOf(task),
+      atOnce: settings.tenantAtOnce || Infinity,
+      takesSlot: true,
+    };
   }
 
-  /**
-   * Tries to acquire a permit from the semaphore of the task's tenant.
-   *
-   * @param rank decides which task goes first when several processes are waiting. The lowest rank wins.
-   * @param on two callbacks. `on.released` runs when the permit is released. `on.counted` runs once Redis has recorded
-   *   the task's start time.
-   * @throws ClosedError if the signal aborts before Redis replies
-   */
-  async acquire(
-    task: Task,
-    rank: number,
-    signal: AbortSignal,
-    on: { released(): void; counted(): void },
-  ): Promise<AcquirePermitResult> {
+  async acquire({ task, arrival, signal }: Ticket, on: PermitRequest): Promise<PermitReply> {
+    const rank = timeOfRank(arrival.rank) - on.lead * LEAD_MS;
     const { owner, waitForRedis } = this.options;
     const holder = `${owner}:${(this.holders += 1)}`;
     const holding: Holding = { task, holder, start: 'pending' };
@@ -122,14 +113,14 @@ export class TenantPermits {
     this.options.ids.add([task]).catch(() => undefined);
   }
 
-  private hold(holding: Holding, on: { released(): void; counted(): void }): Permit {
+  private hold(holding: Holding, on: PermitRequest): Permit {
     const stopRenewing = this.renewals.hold(holding.holder, holding);
     let execution: Promise<void> | undefined;
     const release = () => {
       stopRenewing();
       // If the release does not reach Redis, the permit expires.
       this.send({ name: 'release', ...holding });
-      on.released();
+      on.ended();
     };
     return {
       started: ({ over }) => {
@@ -138,7 +129,7 @@ export class TenantPermits {
         holding.start = 'now';
         if (!this.options.settings.tenantPerMinute) return;
         // Record the start time in Redis. If this fails, the next periodic renewal records it.
-        this.renew(holding).then(on.counted, () => undefined);
+        this.renew(holding).then(on.changed, () => undefined);
       },
       end: () => (execution ? void execution.then(release) : release()),
     };

@@ -1,24 +1,12 @@
+import { ClosedError } from '../../core/retryWhileUnavailable';
+import type { Rank } from '../../domain/message';
+import { HEADER } from '../../domain/names';
 import type { RunResult } from '../../domain/outcome';
-import type { Task } from '../../domain/task';
-import { groupIn, waitingSince } from '../../messages/backlogGroup';
-
-/** What a delivery can wait for. `holdTimes.ts` limits each wait. */
-export type Wait =
-  'n8n_slot' | 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
-
-/** A delivery's handle to a concurrency slot, which it must hold to run its task. */
-export interface Slot {
-  /** Whether `take` is waiting for a free slot. */
-  isWaiting: boolean;
-  /**
-   * Waits for a free concurrency slot. Does nothing if the delivery already holds a slot.
-   *
-   * @returns false if the wait timed out
-   * @throws ClosedError when the signal aborts first
-   */
-  take(): Promise<boolean>;
-  free(): void;
-}
+import type { AcquireLeaseResult, Task } from '../../domain/task';
+import { groupIn, isUrgent, keyGroupOf } from '../../messages/backlogGroup';
+import { conversationHeaderOf } from '../../messages/conversation';
+import type { Requeue, Spill } from './exits';
+import { type Demand, Entry } from './scheduler/entry';
 
 /** A resource that was acquired so that a task can start, such as a rate limit reservation. It must be released. */
 export interface Permit {
@@ -40,21 +28,14 @@ export interface StartedRun {
   readonly begun: boolean;
 }
 
-/** Lets a delivery from an overflow queue report its progress to that queue's reader. `lane` identifies the queue. */
-export interface LaneTurn {
+/** The overflow queue from which a delivery came. */
+export interface LaneSource {
   readonly lane: string;
   /**
    * The tenant or idempotency key that the message was waiting for, copied from its header. The header itself may not
    * survive: the signature check strips it if Redis has lost the signing key.
    */
   readonly group: string;
-  /** Tells the overflow queue's reader that the delivery has joined the in-process backlog and is waiting there. */
-  waits(): void;
-  /**
-   * Tells the overflow queue's reader that the delivery has a concurrency slot. The delivery then stops counting toward
-   * the limit on messages fetched ahead.
-   */
-  runs(): void;
 }
 
 /**
@@ -67,42 +48,57 @@ export interface LaneTurn {
  */
 export type TicketStage = 'admission' | 'leased' | 'running' | 'settling';
 
-/** The admission state of one delivery. */
-export class Ticket {
-  /** `stage` and `waitsFor` are only reported, by `inspect.ts`. Nothing is decided by them. */
-  stage: TicketStage = 'admission';
-  waitsFor: Wait | undefined;
-  readonly permits: Permit[] = [];
-  /** Orders the waiting tasks, in this process and in Redis. */
-  readonly rank: number;
-  /**
-   * The tenant or idempotency key that is holding up the task. It is written to a header when the message is requeued
-   * or moved, so that the task does not go to the back of the line when it returns.
-   */
-  group: string | undefined;
-  /** Whether the delivery is currently waiting in the backlog. */
-  isWaiting = false;
-  /** Called when the delivery is settled or has returned to RabbitMQ. */
-  onClosed: (() => void) | undefined;
+/** How the scheduler ends a delivery's wait. */
+export type Decision = { readonly kind: 'admit' } | Requeue | Spill;
 
-  /**
-   * @param signal aborts when the delivery's channel ends or the consumer closes
-   * @param turn set only if the delivery came from an overflow queue
-   */
+const ignore = (): void => undefined;
+
+/** The admission state of one delivery: the scheduler's entry, and what the driver holds for it. */
+export class Ticket extends Entry {
+  /** Only reported, by `inspect.ts`. Nothing is decided by it. */
+  stage: TicketStage = 'admission';
+  readonly permits: Permit[] = [];
+  leaseReply: AcquireLeaseResult | undefined;
+  /** `decide` and `fail` settle the promise of `nextDecision`. */
+  decide: (decision: Decision) => void = ignore;
+  fail: (error: unknown) => void = ignore;
+
+  /** @param signal aborts when the delivery's channel ends or the consumer closes */
   constructor(
     readonly task: Task,
-    readonly slot: Slot,
     readonly signal: AbortSignal,
-    readonly turn?: LaneTurn,
+    rank: Rank,
+    demands: readonly Demand[],
+    source?: LaneSource,
   ) {
-    this.rank = waitingSince(task);
+    const { key, fingerprint, delivery } = task;
+    super({
+      key,
+      keyGroup: keyGroupOf(task),
+      fingerprint,
+      rank,
+      demands,
+      // A queue with conversations may prefetch more tasks than can run. If they all held leases, a process crash would
+      // raise the crash count of tasks that never started.
+      takesSlot: conversationHeaderOf(delivery) !== '',
+      isUrgent: isUrgent(task),
+      isRetry: HEADER.attempt in delivery.headers,
+      isRedelivered: delivery.redelivered,
+      waitedIn: source?.group ?? groupIn(delivery),
+      fromLane: source?.lane,
+    });
   }
 
-  /**
-   * The tenant or idempotency key that the message was waiting on when it was requeued or moved to an overflow queue.
-   */
-  get waitedIn(): string | undefined {
-    return this.turn?.group ?? groupIn(this.task.delivery);
+  nextDecision(): Promise<Decision> {
+    return new Promise((resolve, reject) => {
+      this.decide = resolve;
+      this.fail = reject;
+    });
+  }
+
+  failIfAborted(): boolean {
+    if (this.signal.aborted) this.fail(new ClosedError('closed'));
+    return this.signal.aborted;
   }
 
   reach(stage: TicketStage): void {
@@ -112,11 +108,5 @@ export class Ticket {
 
   endPermits(): void {
     for (const permit of this.permits.splice(0)) permit.end();
-  }
-
-  close(): void {
-    this.endPermits();
-    this.slot.free();
-    this.onClosed?.();
   }
 }

@@ -65,8 +65,8 @@ export interface AutoPrefetchOptions {
 
 /** The concurrency slots, whose number is the prefetch. */
 interface Slots {
-  readonly taken: number;
-  wakeAll(): void;
+  readonly slotsTaken: number;
+  tick(): void;
 }
 
 /** Adjusts the prefetch of a consumer to its rate limits, and to outages. The value is kept across reconnects. */
@@ -123,7 +123,7 @@ export class AutoPrefetch {
         const target = await this.nextTarget(slots);
         // After the prefetch has been lowered, more tasks may still be running than it allows. Count these extra tasks
         // toward the target when raising the prefetch again.
-        const others = Math.max(0, slots.taken - current);
+        const others = Math.max(0, slots.slotsTaken - current);
         const next = this.options.isOutage()
           ? 1
           : Math.max(target - others, Math.min(current, target));
@@ -131,7 +131,7 @@ export class AutoPrefetch {
         // Update the concurrency limit before the prefetch, so that any extra deliveries can start at once.
         if (target !== this.target) {
           this.target = target;
-          slots.wakeAll();
+          slots.tick();
           this.options.changed(target);
         }
         // `resize` raises the prefetch by adding a RabbitMQ consumer. On a queue with `x-single-active-consumer`, a
@@ -163,7 +163,7 @@ export class AutoPrefetch {
         prefetch: this.target,
         min,
         max,
-        inFlight: slots.taken,
+        inFlight: slots.slotsTaken,
         calls,
         waiting,
       });

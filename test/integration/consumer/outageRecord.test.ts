@@ -1,5 +1,5 @@
 import { OutageGate } from '../../../src/consumer/admission/outageGate';
-import { type Slot, Ticket } from '../../../src/consumer/admission/ticket';
+import type { Ticket } from '../../../src/consumer/admission/ticket';
 import { Jobs } from '../../../src/core/jobs';
 import type { RunEnd } from '../../../src/domain/outcome';
 import type { Task } from '../../../src/domain/task';
@@ -39,7 +39,7 @@ function startGate() {
     gate.hurry();
     const { signal } = new AbortController();
     const task = { key, arrivedAt: performance.now() } as Task;
-    const verdict = await gate.enter(new Ticket(task, {} as Slot, signal));
+    const verdict = await gate.enter({ task, signal } as Ticket);
     if (verdict.kind === 'pass') verdict.permit?.ran?.({ kind: 'ended', end });
     await written();
   };

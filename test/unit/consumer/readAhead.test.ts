@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
-import type { Backlog } from '../../../src/consumer/admission/backlog';
 import { ReadAhead } from '../../../src/consumer/readAhead';
 import { consumerSchema } from '../../../src/domain/settings';
 
@@ -19,13 +18,13 @@ function startReadAhead(mode: string) {
     },
   };
   const onChange = (listener: () => void) => void (on.change = listener);
-  const backlog = { count: 0, moving: 0, capacity: 32, onChange } as unknown as Backlog;
+  const backlog = { size: 0, capacity: 32, onChange };
   const settings = consumerSchema.parse({ topology: { queue: 'work', mode }, prefetch: SLOTS });
   new ReadAhead(channel, SLOTS, { settings, backlog, headroom: 0 }, new AbortController().signal);
   return {
     prefetches,
     setWaiting(count: number) {
-      backlog.count = count;
+      backlog.size = count;
       on.change();
     },
     saturate() {

@@ -190,7 +190,7 @@ export class SimulatedProcess {
 
   private nextSession(): void {
     this.closing.abort();
-    this.ctx.waitingRoom.wakeAll();
+    this.ctx.driver.endSession();
     if (!this.ctx.controls.isPaused) this.closing = new AbortController();
   }
 

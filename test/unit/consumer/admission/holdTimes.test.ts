@@ -1,12 +1,20 @@
 import fc from 'fast-check';
 
 import { holdUntil, runTimeLeft } from '../../../../src/consumer/admission/holdTimes';
-import type { Wait } from '../../../../src/consumer/admission/ticket';
+import type { DeliveryWait } from '../../../../src/domain/waits';
 import { DAY_MS } from '../../../../src/core/time';
 import { TIMEOUT_MARGIN_MS } from '../../../../src/domain/settings';
 import type { Task } from '../../../../src/domain/task';
 
-const WAITS: Wait[] = ['tenant', 'key', 'lease', 'execution', 'slot', 'outage', 'rate_limit'];
+const WAITS: DeliveryWait[] = [
+  'tenant',
+  'key',
+  'lease',
+  'execution',
+  'slot',
+  'outage',
+  'rate_limit',
+];
 const MINUTE_MS = 60_000;
 
 const taskOf = (messageId = 'm') => ({ messageId, seenBefore: false, arrivedAt: 0 }) as Task;

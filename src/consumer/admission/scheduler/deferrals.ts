@@ -1,4 +1,4 @@
-import { randomDelay } from '../../rabbitmq/delayQueues';
+import { randomDelay } from '../../../rabbitmq/delayQueues';
 
 const MIN_DELAY_MS = 800;
 const MAX_DELAY_MS = 15 * 60_000;
