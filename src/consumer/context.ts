@@ -13,6 +13,7 @@ import type {
   RedisSettings,
 } from '../domain/settings';
 import type { WorkflowName } from '../domain/task';
+import { Ranks } from '../messages/rank';
 import { TaskPayloads } from '../payloads/taskPayloads';
 import { QueueCounters } from '../queues/counters';
 import { RateLimits } from '../rateLimiter/rateLimits';
@@ -22,6 +23,7 @@ import { signerOf } from '../redis/signingKeys';
 import { IdWriter } from '../tasks/ids/idWriter';
 import { TaskLeases } from '../tasks/leases';
 import { ListWriter } from '../tasks/lists/listWriter';
+import { SetAside } from '../tasks/setAside';
 import { type AdmissionOptions, createAdmission } from './admission/createAdmission';
 import { OutageGate } from './admission/outageGate';
 import { redisErrorReporter, type TriggerJobs } from './background';
@@ -154,7 +156,9 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     max: settings.prefetch,
     changed: (prefetch) => emit('prefetch_changed', { prefetch }),
   });
+  const setAside = new SetAside(redis, queueId, waitForRedis);
   const admission = createAdmission({
+    setAside,
     settings,
     redis,
     queueId,
@@ -181,6 +185,8 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     waitForRedis,
     emit,
     driver,
+    setAside,
+    ranks: new Ranks(),
     leasedGates,
     payloads,
     lists,

@@ -5,6 +5,7 @@ import type { SettleResult, Task } from '../domain/task';
 import { decode } from '../messages/decode';
 import type { Delivery, DeliveryTag } from '../domain/message';
 import { withoutOwnHeaders } from '../messages/signature';
+import { TASK_QUEUE } from '../tasks/setAside';
 import { inConsumerSpan } from '../telemetry/consumerSpan';
 import type { Ticket } from './admission/ticket';
 import { type DeliveryState, deliveryState, type Stage } from './inspect';
@@ -142,7 +143,7 @@ export class Deliveries {
     channel: SessionChannel,
     choose: (task: Task) => string,
   ): Promise<boolean> {
-    const { settlement, settings } = this.ctx;
+    const { settlement, settings, setAside, ranks } = this.ctx;
     let isMoved = false;
     const move = async (): Promise<undefined> => {
       const decoded = decode(delivery, settings);
@@ -150,7 +151,19 @@ export class Deliveries {
         await this.process(delivery, channel);
         return;
       }
-      await settlement.moveTo(decoded.task, choose(decoded.task), channel.ack);
+      const { task } = decoded;
+      const { signal, ack } = channel;
+      const rank = ranks.of(task);
+      const to = choose(task);
+      const lane = to === settings.topology.queue ? TASK_QUEUE : to;
+      try {
+        await setAside.move({ task, rank, lane, delayMs: 0, signal }, (placed) =>
+          settlement.moveTo(placed, to, ack),
+        );
+      } catch (error) {
+        channel.interrupted?.(delivery.tag, false, rank);
+        throw error;
+      }
       isMoved = true;
     };
     await this.handle(delivery, channel, move);

@@ -1,8 +1,9 @@
 import { sha256 } from '../core/json';
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
-import type { Delivery, DeliveryTag } from '../domain/message';
+import { type Delivery, type DeliveryTag, type Rank, wasReturned } from '../domain/message';
 import type { ConsumerSettings } from '../domain/settings';
+import { carriesRank, rankOf } from '../messages/rank';
 import type { ConsumerChannel, Held } from '../rabbitmq/consumerChannel';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -20,6 +21,9 @@ import { lua } from '../redis/scriptTypes';
  * RabbitMQ flags every requeued message as redelivered. After the pause, the consumer uses the notes to restore the
  * original flag. A wrong flag would let a message overtake earlier tasks in an overflow queue. It could also make a
  * message without an ID look like a duplicate of an earlier message with the same content.
+ *
+ * A note also has the delivery's rank. A consumer that shuts down therefore needs only steps 1 and 2, and then closes
+ * its channels. The next consumer sorts the messages by those ranks (`redeliveries.ts`).
  */
 
 /**
@@ -35,6 +39,7 @@ const NOTES_MS = 30 * DAY_MS;
 const POLL_MS = 250;
 /** Maximum time to wait for unstarted deliveries to release their leases. */
 const UNWIND_MS = 10_000;
+const UNWIND_POLL_MS = 20;
 /**
  * How long to wait before closing a drained channel. Closing it at once could lose acks that RabbitMQ has not processed
  * yet.
@@ -51,12 +56,13 @@ export interface HandBackOptions {
   isUnwinding(): boolean;
 }
 
-/** Returns the unstarted deliveries of a paused consumer to their queues, and recognises them after the pause. */
+/** Returns the unstarted deliveries of a consumer that pauses or shuts down, and recognises them afterwards. */
 export class HandBack {
   private readonly progress = new WeakMap<DeliveryTag, string>();
+  private readonly ranks = new WeakMap<DeliveryTag, Rank>();
   private readonly draining = new Set<ConsumerChannel>();
   /**
-   * The progress codes (`NEW`, `WAITED`, `LEASED`) of the messages that were requeued during a pause. The key is a hash
+   * The progress codes (`NEW`, `WAITED`, `LEASED`) of the messages that were handed back, and their ranks. The key is a hash
    * of the message. An entry is removed when its message is redelivered.
    */
   private notes = new Map<string, string>();
@@ -64,7 +70,8 @@ export class HandBack {
   constructor(private readonly options: HandBackOptions) {}
 
   /** Records how far a delivery had progressed when a pause, disconnect or shutdown interrupted it. */
-  interrupted(tag: DeliveryTag, hadLease: boolean): void {
+  interrupted(tag: DeliveryTag, hadLease: boolean, rank: Rank): void {
+    this.ranks.set(tag, rank);
     this.progress.set(tag, hadLease ? LEASED : WAITED);
   }
 
@@ -81,9 +88,8 @@ export class HandBack {
     for (const channel of channels) this.draining.add(channel);
     try {
       for (const channel of channels) await this.takeReturned(channel);
-      const until = performance.now() + UNWIND_MS;
-      do await sleep(POLL_MS);
-      while (this.options.isUnwinding() && performance.now() < until);
+      await sleep(POLL_MS);
+      await this.unwound();
       await closeWithTimeout(this.saveNotes(channels.flatMap((one) => this.unstartedOn(one))));
       for (const channel of channels) await this.requeueUnstarted(channel);
     } catch {
@@ -92,8 +98,28 @@ export class HandBack {
     for (const channel of channels) void this.closeWhenSettled(channel);
   }
 
+  /** Cancels the consumers with `cancel`, and notes the unstarted deliveries that cannot tell their own rank. */
+  async shutDown(channels: readonly ConsumerChannel[], cancel: () => Promise<void>): Promise<void> {
+    const needsNote = ({ delivery }: Held) =>
+      !carriesRank(delivery) || delivery.properties.messageId === undefined;
+    const isNeeded = channels.some(({ held, lastPushed }) =>
+      [lastPushed ?? [], held].flat().some(needsNote),
+    );
+    if (!isNeeded || channels.every(({ held }) => held.length === 0)) return await cancel();
+    const receiving = channels.filter(({ isFull }) => !isFull);
+    if (receiving.length > 0) await this.beforeCancel();
+    const canceled = cancel();
+    const note = async () => {
+      await canceled;
+      for (const channel of receiving) await this.takeReturned(channel);
+      await this.unwound();
+      await this.saveNotes(channels.flatMap((one) => this.unstartedOn(one)));
+    };
+    await Promise.all([canceled, closeWithTimeout(note())]);
+  }
+
   /**
-   * Loads from Redis how far each delivery had progressed when a queue pause requeued it. Call this before consuming.
+   * Loads from Redis how far each delivery had progressed when it was handed back. Call this before consuming.
    * If Redis is unavailable, these deliveries are treated as ordinary redeliveries.
    */
   async prepare(): Promise<void> {
@@ -105,17 +131,24 @@ export class HandBack {
     await closeWithTimeout(reading.then((all) => (this.notes = new Map(Object.entries(all)))));
   }
 
-  /** If a pause requeued this message, returns the delivery with the state that it had before the pause. */
+  /** If this message was handed back, returns the delivery with the state that it had then. */
   restore(delivery: Delivery): Delivery {
     if (this.notes.size === 0) return delivery;
     const name = nameOf(delivery);
     const note = this.notes.get(name);
     if (!note) return delivery;
-    if (note.length > 1) this.notes.set(name, note.slice(1));
-    else this.notes.delete(name);
-    this.write([{ name, progress: note.slice(1) }]).catch(() => undefined);
-    if (note.startsWith(LEASED)) return delivery;
-    return { ...delivery, redelivered: note.startsWith(WAITED), isUnstarted: true };
+    const [rank, ...later] = this.notes.get(ranksField(name))?.split(' ') ?? [];
+    const rest = [
+      { name, progress: note.slice(1) },
+      { name: ranksField(name), progress: later.join(' ') },
+    ];
+    for (const one of rest) {
+      if (one.progress) this.notes.set(one.name, one.progress);
+      else this.notes.delete(one.name);
+    }
+    this.write(rest).catch(() => undefined);
+    if (note.startsWith(LEASED)) return { ...delivery, rank };
+    return { ...delivery, rank, redelivered: note.startsWith(WAITED), isUnstarted: true };
   }
 
   /** Closes the channels that are still draining. Called when the consumer shuts down. */
@@ -135,6 +168,11 @@ export class HandBack {
   private canRequeue(queue: string): boolean {
     const { topology } = this.options.settings;
     return topology.mode === 'declare' || queue !== topology.queue;
+  }
+
+  private async unwound(): Promise<void> {
+    const until = performance.now() + UNWIND_MS;
+    while (this.options.isUnwinding() && performance.now() < until) await sleep(UNWIND_POLL_MS);
   }
 
   private unstartedOn(channel: ConsumerChannel): Held[] {
@@ -169,7 +207,11 @@ export class HandBack {
     const notes = new Map<string, string>();
     for (const { delivery } of unstarted) {
       const name = nameOf(delivery);
-      notes.set(name, (notes.get(name) ?? '') + this.progressOf(delivery));
+      const progress = this.progressOf(delivery);
+      const rank =
+        this.ranks.get(delivery.tag) ?? rankOf({ ...delivery, redelivered: progress !== NEW });
+      notes.set(name, (notes.get(name) ?? '') + progress);
+      notes.set(ranksField(name), `${notes.get(ranksField(name)) ?? ''} ${rank}`.trimStart());
     }
     if (notes.size > 0)
       await this.write([...notes].map(([name, progress]) => ({ name, progress })));
@@ -201,8 +243,8 @@ export class HandBack {
   }
 }
 
-const wasReturned = ({ redelivered, isUnstarted }: Delivery): boolean =>
-  redelivered || isUnstarted === true;
+/** Names the field with the ranks for a note, one for each progress code. */
+const ranksField = (name: string): string => `${name}:ranks`;
 
 const nameOf = ({ properties, body }: Delivery): string =>
   sha256(`${properties.messageId ?? ''} ${body.toString('latin1')}`).slice(0, 24);

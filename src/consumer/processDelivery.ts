@@ -1,17 +1,19 @@
 import type { Callbacks } from '../callbacks/callbacks';
 import type { ConversationRuns } from '../conversations/runs';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { Ack, Delivery, DeliveryTag } from '../domain/message';
+import type { Ack, Delivery, DeliveryTag, Rank } from '../domain/message';
 import type { RunResult } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
-import type { SettleResult } from '../domain/task';
+import type { SettleResult, Task } from '../domain/task';
 import { withGroup } from '../messages/backlogGroup';
 import { decode } from '../messages/decode';
-import { withPlace } from '../messages/rank';
+import type { Ranks } from '../messages/rank';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import type { WaitForRedis } from '../redis/client';
+import { type SetAside, TASK_QUEUE } from '../tasks/setAside';
 import type { ConsumerSpan } from '../telemetry/consumerSpan';
 import type { Admission } from './admission/createAdmission';
+import type { Requeue, Spill } from './admission/exits';
 import { passGates } from './admission/gate';
 import type { LaneSource, Ticket } from './admission/ticket';
 import { LeasedRun, type RunContext } from './runs';
@@ -28,13 +30,15 @@ export interface DeliveryChannel {
   /** Receives the delivery's ticket, which shows its progress. */
   readonly onTicket?: (ticket: Ticket) => void;
   /** Called when processing is interrupted before the delivery has been settled. */
-  readonly interrupted?: (tag: DeliveryTag, hadLease: boolean) => void;
+  readonly interrupted?: (tag: DeliveryTag, hadLease: boolean, rank: Rank) => void;
 }
 
 /** The dependencies of `processDelivery`. */
 export interface DeliveryContext extends Pick<Admission, 'driver' | 'leasedGates'> {
   readonly settings: ConsumerSettings;
   readonly waitForRedis: WaitForRedis;
+  readonly ranks: Ranks;
+  readonly setAside: SetAside;
   readonly payloads: TaskPayloads;
   readonly lists: ListWriter;
   readonly runs: RunContext;
@@ -68,27 +72,15 @@ export async function processDelivery(
     return await settlement.deadLetterUnrecorded(delivery, decoded, ack);
   }
   const { task } = decoded;
-  const ticket = driver.ticketFor(task, signal, source);
+  const ticket = driver.ticketFor(task, ctx.ranks.of(task), signal, source);
   channel.onTicket?.(ticket);
   let hadLease = false;
   try {
     for (let isNew = true; ; isNew = false) {
       const entered = await driver.enter(ticket, span, isNew);
       ticket.reach(entered.kind === 'acquired' ? 'leased' : 'settling');
-      if (entered.kind === 'spill') {
-        await settlement.moveTo(
-          withGroup(withPlace(task, ticket.arrival.rank), ticket.group),
-          entered.lane,
-          ack,
-        );
-        return undefined;
-      }
-      if (entered.kind === 'requeue') {
-        return await settlement.requeueLater(
-          withGroup(withPlace(task, ticket.arrival.rank), ticket.group),
-          entered.delayMs,
-          ack,
-        );
+      if (entered.kind === 'spill' || entered.kind === 'requeue') {
+        return await republish(ticket, entered, ack, ctx);
       }
       hadLease = true;
       const result =
@@ -101,11 +93,32 @@ export async function processDelivery(
       ticket.reach('admission');
     }
   } catch (error) {
-    channel.interrupted?.(delivery.tag, hadLease);
+    channel.interrupted?.(delivery.tag, hadLease, ticket.arrival.rank);
     throw error;
   } finally {
     driver.close(ticket);
   }
+}
+
+/** Lets a delivery that has no lease wait in RabbitMQ. */
+async function republish(
+  ticket: Ticket,
+  exit: Requeue | Spill,
+  ack: Ack,
+  { settlement, setAside }: DeliveryContext,
+): Promise<SettleResult | undefined> {
+  const task = withGroup(ticket.task, ticket.group);
+  const publish = (placed: Task) =>
+    exit.kind === 'spill'
+      ? settlement.moveTo(placed, exit.lane, ack).then(() => undefined)
+      : settlement.requeueLater(placed, exit.delayMs, ack);
+  // A task that has begun holds its key, so it needs no place in line.
+  if (ticket.isCopy) return await publish(task);
+  const { arrival, signal } = ticket;
+  return await setAside.move<SettleResult | undefined>(
+    { task, rank: arrival.rank, signal, lane: TASK_QUEUE, delayMs: 0, ...exit },
+    publish,
+  );
 }
 
 /**

@@ -19,6 +19,10 @@ const REVIEW_EVERY_MS = 2000;
  */
 const MAX_OVERSHOOT = 1.25;
 
+/** The most deliveries that a trigger with this prefetch and backlog capacity takes from the task queue. */
+export const maxUnackedFor = (prefetch: number, capacity: number): number =>
+  Math.floor((prefetch + capacity) * MAX_OVERSHOOT);
+
 type Channel = Pick<ConsumerChannel, 'resize' | 'capacity' | 'isSaturated' | 'afterDelivery'>;
 
 export interface ReadAheadOptions {
@@ -102,8 +106,7 @@ export class ReadAhead {
 
   private async apply(replaces: boolean): Promise<void> {
     const { settings, backlog, headroom } = this.options;
-    const maxUnacked =
-      Math.floor((settings.prefetch + backlog.capacity) * MAX_OVERSHOOT) + headroom;
+    const maxUnacked = maxUnackedFor(settings.prefetch, backlog.capacity) + headroom;
     this.last = this.last.then(async () => {
       if (replaces) await this.channel.resize(0);
       const prefetch = this.slots === 0 ? 0 : this.slots + headroom + this.extra;

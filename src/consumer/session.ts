@@ -2,10 +2,14 @@ import { once, setMaxListeners } from 'node:events';
 
 import { messageOf } from '../core/errors';
 import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
+import type { Delivery } from '../domain/message';
 import type { Model } from '../rabbitmq/connection';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
+import { MAX_CAPACITY } from './admission/scheduler/overflow';
 import type { SessionChannel } from './deliveries';
 import type { TenantRouter } from './prefetch/fairQueues';
+import { maxUnackedFor } from './readAhead';
+import { Redeliveries, TRANSIT_MS } from './redeliveries';
 import {
   createSpillLanes,
   type Open,
@@ -26,6 +30,8 @@ export interface SessionOptions {
   };
   /** Whether tasks wait in a lane queue (`<queue>.lane.0`), so that they do not block new conversation messages. */
   readonly hasTaskLane: boolean;
+  /** Defaults to `TRANSIT_MS`. */
+  readonly transitMs?: number;
   onCanceled(queue: string): void;
 }
 
@@ -40,7 +46,7 @@ export interface ConsumerSession {
    * RabbitMQ cancelled a consumer. The value is an empty string after a shutdown, pause, resume or requested restart.
    */
   readonly ended: Promise<string>;
-  /** Stops new deliveries, and waits until the conversation messages already received have been stored. */
+  /** Stops new deliveries, stores the conversation messages already received, and notes the order of waiting tasks. */
   cancel(): Promise<void>;
   /** Closes the channels, which returns unacked deliveries to their queues. */
   close(): Promise<void>;
@@ -62,6 +68,7 @@ export async function openSession(
 ): Promise<ConsumerSession> {
   const { ctx, router, consumerTimeoutMs } = options;
   const { autoPrefetch, driver, deliveries, controls, handBack } = ctx;
+  const { topology } = ctx.settings;
   if (!controls.isPaused) await handBack.prepare();
   if (controls.isPaused) return pausedSession(ctx, closing);
   const stopped = new AbortController();
@@ -105,17 +112,35 @@ export async function openSession(
       // aborts later, so that it can finish storing the messages it has received.
       signal: priority === undefined ? signal : collecting.signal,
       restart: () => void lost(''),
-      interrupted: (tag, hadLease) => handBack.interrupted(tag, hadLease),
+      interrupted: (tag, hadLease, rank) => handBack.interrupted(tag, hadLease, rank),
     };
+    // Signature checks can end in any order, because some of them ask Redis.
+    let passed: Promise<void> = Promise.resolve();
+    const pass = (delivery: Delivery) => {
+      const verified = deliveries.verify(delivery, channel);
+      passed = passed.then(async () => {
+        const known = await verified;
+        if (known) onDelivery(known, channel);
+      });
+    };
+    const isTaskQueue = from === topology.queue && prefetch > 0;
+    const redeliveries = isTaskQueue
+      ? new Redeliveries({
+          // The previous trigger may have had the largest backlog.
+          maxHeld: maxUnackedFor(ctx.settings.prefetch, MAX_CAPACITY),
+          isExclusive: topology.mode !== 'declare',
+          transitMs: options.transitMs ?? TRANSIT_MS,
+          signal,
+          pass,
+        })
+      : undefined;
     const consumerChannel: ConsumerChannel = await ConsumerChannel.start(model, {
       queue: from,
       prefetch,
       consumerTimeoutMs,
       priority,
-      onDelivery: (delivery) =>
-        void deliveries
-          .verify(delivery, channel)
-          .then((known) => known && onDelivery(known, channel)),
+      onDelivery: redeliveries ? (delivery) => redeliveries.receive(delivery) : pass,
+      onCanceling: (cancel) => redeliveries?.canceling(cancel),
       restore: (delivery) => handBack.restore(delivery),
       onCanceled: (reason) => {
         options.onCanceled(from);
@@ -127,7 +152,8 @@ export async function openSession(
     // The session may have ended while this channel was being opened. If so, close the channel. This can happen to the
     // channel for overflow queues, because it is opened on demand.
     if (collecting.signal.aborted) await consumerChannel.close();
-    return { consumerChannel, channel };
+    const caughtUp = Promise.resolve(redeliveries?.start(consumerChannel)).then(() => passed);
+    return { consumerChannel, channel, caughtUp };
   };
   const first = options.hasTaskLane ? 1 : router.lanes;
   const onLost = (error: unknown) => void lost(messageOf(error));
@@ -141,10 +167,11 @@ export async function openSession(
   const opening = (async () => {
     await autoPrefetch.prepare();
     await spillLanes.prepare(existing);
-    if (router.lanes > 0) await openLanes(open, ctx, router, signal);
-    else if (options.hasTaskLane) await openTaskLane(open, ctx, signal);
-    else await openQueue(open, ctx, signal);
-    spillLanes.start();
+    const { caughtUp } =
+      router.lanes > 0
+        ? await openLanes(open, ctx, router, signal)
+        : await (options.hasTaskLane ? openTaskLane : openQueue)(open, ctx, signal);
+    spillLanes.start(caughtUp);
   })();
   let isPausing = false;
   controls.onChange(async () => {
@@ -170,7 +197,7 @@ export async function openSession(
   return {
     epoch: Math.max(...opened.map(({ epoch }) => epoch)),
     ended,
-    cancel,
+    cancel: () => (isPausing ? cancel() : handBack.shutDown(opened, cancel)),
     close,
   };
 }

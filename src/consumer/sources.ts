@@ -1,5 +1,7 @@
 import { randomInt } from 'node:crypto';
 
+import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { currentTime } from '../core/time';
 import type { Delivery } from '../domain/message';
 import { laneOf } from '../domain/names';
 import type { ConsumerSettings } from '../domain/settings';
@@ -39,7 +41,7 @@ const CONVERSATION_HEADROOM = 10;
 /** The consumer components needed by a session (one period of consuming on a RabbitMQ connection). */
 export interface SessionContext extends Pick<
   SpillLanesOptions,
-  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'driver' | 'jobs'
+  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'driver' | 'setAside' | 'jobs'
 > {
   readonly settings: ConsumerSettings;
   readonly autoPrefetch: AutoPrefetch;
@@ -50,24 +52,34 @@ export interface SessionContext extends Pick<
   readonly conversations: ConversationCollector | undefined;
 }
 
+export interface Source {
+  /**
+   * Resolves when the scheduler or Redis knows of every task that RabbitMQ had returned to the task queue. No task from
+   * a lane queue may start before then, because it could overtake them.
+   */
+  readonly caughtUp: Promise<void>;
+}
+
 type OnDelivery = (delivery: Delivery, channel: SessionChannel) => void;
 export type Open = (
   from: string,
   prefetch: number,
   onDelivery: OnDelivery,
   priority?: number,
-) => Promise<{ readonly consumerChannel: ConsumerChannel; readonly channel: SessionChannel }>;
+) => Promise<
+  Source & { readonly consumerChannel: ConsumerChannel; readonly channel: SessionChannel }
+>;
 
 /** Consumes tasks directly from the task queue. */
 export async function openQueue(
   open: Open,
   ctx: SessionContext,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Source> {
   const { settings, autoPrefetch, deliveries, conversations } = ctx;
   const { prefetch } = autoPrefetch;
   const headroom = conversations ? CONVERSATION_HEADROOM : 0;
-  const { consumerChannel } = await open(
+  const { consumerChannel, caughtUp } = await open(
     settings.topology.queue,
     prefetch + headroom,
     (delivery, channel) => {
@@ -76,6 +88,7 @@ export async function openQueue(
     },
   );
   adaptPrefetch(consumerChannel, { prefetch, headroom }, ctx, signal);
+  return { caughtUp };
 }
 
 /** Lets a channel's prefetch follow the rate limits and the backlog, until the signal aborts. */
@@ -102,19 +115,22 @@ export async function openTaskLane(
   open: Open,
   ctx: SessionContext,
   signal: AbortSignal,
-): Promise<void> {
-  const { settings, autoPrefetch, deliveries } = ctx;
+): Promise<Source> {
+  const { settings, autoPrefetch, deliveries, setAside } = ctx;
   const { prefetch } = autoPrefetch;
   const lane = laneOf(settings.topology.queue, 0);
-  const { consumerChannel } = await open(
-    lane,
-    prefetch,
-    (delivery, channel) => void deliveries.process(delivery, channel),
-  );
-  await emptyQueue(open, ctx, (delivery, channel) =>
+  const { caughtUp } = await emptyQueue(open, ctx, (delivery, channel) =>
     deliveries.route(delivery, channel, () => lane),
   );
+  setAside.reads(lane, signal);
+  const { consumerChannel } = await open(lane, prefetch, (delivery, channel) => {
+    void caughtUp.then(() => {
+      setAside.hasRead(lane, delivery, currentTime());
+      return deliveries.process(delivery, channel);
+    });
+  });
   adaptPrefetch(consumerChannel, { prefetch, headroom: 0 }, ctx, signal);
+  return { caughtUp };
 }
 
 /**
@@ -126,15 +142,21 @@ export async function openTaskLane(
  */
 async function emptyQueue(
   open: Open,
-  { settings, conversations }: SessionContext,
+  { settings, conversations, setAside }: SessionContext,
   move: (delivery: Delivery, channel: SessionChannel) => Promise<unknown>,
-): Promise<void> {
+): Promise<Source> {
   const onDelivery: OnDelivery = (delivery, channel) => {
     if (!conversations) return void move(delivery, channel);
     void conversations.receive(delivery, channel, (task) => move(task, channel));
   };
   const priority = conversations && -randomInt(1, 2 ** 31);
-  await open(settings.topology.queue, PREFETCH_TO_LANES, onDelivery, priority);
+  const opened = await open(settings.topology.queue, PREFETCH_TO_LANES, onDelivery, priority);
+  const caughtUp = opened.caughtUp.then(async () => {
+    // Wait for no publish beyond a timeout: RabbitMQ may block publishers until the lane queues have been drained.
+    if (conversations) await closeWithTimeout(conversations.finish());
+    await setAside.recorded();
+  });
+  return { caughtUp };
 }
 
 export async function openLanes(
@@ -142,23 +164,26 @@ export async function openLanes(
   ctx: SessionContext,
   router: TenantRouter,
   signal: AbortSignal,
-): Promise<void> {
-  const { settings, autoPrefetch, driver, deliveries, jobs } = ctx;
+): Promise<Source> {
+  const { settings, autoPrefetch, driver, deliveries, setAside, jobs } = ctx;
   const { queue } = settings.topology;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
+  for (let lane = 0; lane < router.lanes; lane += 1) setAside.reads(laneOf(queue, lane), signal);
   const poller = new LanePoller({
     router,
     settings,
     slots: () => autoPrefetch.prefetch + Math.min(driver.size, driver.capacity),
     async pull(lane) {
+      const askedAt = currentTime();
       const delivery = await pulled.pull(laneOf(queue, lane));
+      setAside.hasRead(laneOf(queue, lane), delivery, askedAt);
       return delivery && (await deliveries.verify(delivery, channel));
     },
     async take(delivery) {
       await deliveries.process(delivery, channel);
     },
   });
-  await emptyQueue(open, ctx, async (delivery, sourceChannel) => {
+  const { caughtUp } = await emptyQueue(open, ctx, async (delivery, sourceChannel) => {
     let lane = 0;
     const choose = (task: Task) => {
       lane = router.laneOf(task);
@@ -170,13 +195,24 @@ export async function openLanes(
   driver.onChange(() => poller.filled(), signal);
   jobs.add('prefetch', autoPrefetch.job(polled, autoPrefetch.prefetch, driver), signal);
   // Ignore the error: the poller rejects when its channel closes, which ends the session anyway.
-  poller.work(signal).catch(() => undefined);
+  caughtUp.then(() => poller.work(signal)).catch(() => undefined);
+  return { caughtUp };
 }
 
 /** Creates `SpillLanes`, the manager of the overflow queues. Their channel is opened on the first read. */
 export function createSpillLanes(
   open: Open,
-  { settings, redis, queueId, waitForRedis, emit, jobs, driver, deliveries }: SessionContext,
+  {
+    settings,
+    redis,
+    queueId,
+    waitForRedis,
+    emit,
+    jobs,
+    driver,
+    setAside,
+    deliveries,
+  }: SessionContext,
   {
     access,
     first,
@@ -203,6 +239,7 @@ export function createSpillLanes(
     emit,
     jobs,
     driver,
+    setAside,
     access,
     first,
     count,

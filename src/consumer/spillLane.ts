@@ -1,7 +1,9 @@
 import { Alarm } from '../core/alarm';
+import { currentTime } from '../core/time';
 import type { Delivery } from '../domain/message';
 import { groupIn } from '../messages/backlogGroup';
-import { rankOf } from '../messages/rank';
+import { placeIn, rankOf } from '../messages/rank';
+import type { SetAside } from '../tasks/setAside';
 import type { Driver, LaneReader } from './admission/driver';
 import type { LaneSource } from './admission/ticket';
 
@@ -14,6 +16,7 @@ const MAX_POLL_MS = 8000;
 
 export interface SpillLaneOptions {
   readonly driver: Driver;
+  readonly setAside: SetAside;
   /** Fetches the next message from a queue, or undefined if it is empty. Rejects if the channel has closed. */
   pull(queue: string): Promise<Delivery | undefined>;
   /** Processes a delivery, and resolves when the scheduler knows of it or it is settled. Must not reject. */
@@ -46,6 +49,7 @@ export class SpillLane implements LaneReader {
     private readonly signal: AbortSignal,
     private readonly changed: (before: string | undefined) => void,
   ) {
+    options.setAside.reads(queue, signal);
     signal.addEventListener('abort', () => [this.turn, this.poll].forEach((one) => one.wake()));
   }
 
@@ -83,18 +87,21 @@ export class SpillLane implements LaneReader {
   }
 
   private async next(): Promise<Delivery | undefined> {
-    const { driver, mayRun } = this.options;
+    const { driver, setAside, mayRun } = this.options;
     const lane = this.queue;
     if (this.signal.aborted) return undefined;
     driver.step({ kind: 'lane_ready', lane });
     await this.turn.woken();
+    const askedAt = currentTime();
     const pulled = this.signal.aborted ? undefined : await this.options.pull(lane);
     if (this.signal.aborted) return undefined;
+    setAside.hasRead(lane, pulled, askedAt);
     const delivery = pulled && { ...pulled, rank: rankOf(pulled) };
     const head = delivery && {
       group: groupIn(delivery),
       rank: delivery.rank,
       isRedelivered: delivery.redelivered,
+      ageMs: Math.max(0, askedAt - (placeIn(delivery)?.movedAt ?? 0)),
     };
     driver.step({ kind: 'lane_read', lane, head: mayRun ? head : undefined });
     return delivery;

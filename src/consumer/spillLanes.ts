@@ -1,4 +1,3 @@
-import { sleep } from '../core/retryWhileUnavailable';
 import type { EmitEvent, LaneShortage } from '../domain/events';
 import { laneOf } from '../domain/names';
 import { rememberLanes } from '../queues/queues';
@@ -20,8 +19,6 @@ const RELEASE_MS = 1000;
 const SHORTAGE_PAUSE_MS = 500;
 /** How long to wait before retrying an overflow queue that is missing or inaccessible. */
 const MISSING_PAUSE_MS = 10_000;
-/** Delay before overflow queues are first read, so that older tasks redelivered from the task queue arrive first. */
-const HEAD_START_MS = 100;
 
 export interface SpillLanesOptions extends SpillLaneOptions {
   readonly redis: RedisClient;
@@ -53,7 +50,7 @@ export class SpillLanes implements Lanes {
   /** For each overflow queue that was found missing, when to check for it again (`performance.now()`). */
   private readonly missing = new Map<number, number>();
   private readonly released: Loan[] = [];
-  private isStarted = false;
+  private caughtUp: Promise<void> | undefined;
   private nextRequestAt = 0;
 
   /** @param signal aborts when the consumer stops consuming or loses a RabbitMQ channel */
@@ -71,11 +68,11 @@ export class SpillLanes implements Lanes {
     for (const number of existing) await this.create(number).peek();
   }
 
-  /** Starts reading the overflow queues. Call this after subscribing to the task queue. */
-  start(): void {
+  /** Starts reading the overflow queues once `caughtUp` resolves. */
+  start(caughtUp: Promise<void>): void {
     const { signal } = this;
     if (signal.aborted) return;
-    this.isStarted = true;
+    this.caughtUp = caughtUp;
     const job = {
       everyMs: RENEW_EVERY_MS,
       startsAtOnce: this.lanes.size > 0,
@@ -84,7 +81,7 @@ export class SpillLanes implements Lanes {
       run: () => this.renew(),
     };
     this.options.jobs.add('spillLanes', job, signal);
-    for (const lane of this.lanes.values()) this.read(lane, HEAD_START_MS);
+    for (const lane of this.lanes.values()) this.read(lane);
   }
 
   named(queue: string): SpillLane | undefined {
@@ -182,14 +179,14 @@ export class SpillLanes implements Lanes {
     const known = this.lanes.get(number);
     if (known) return known;
     const lane = this.create(number);
-    if (this.isStarted) this.read(lane, 0);
+    this.read(lane);
     return lane;
   }
 
-  private read(lane: SpillLane, afterMs: number): void {
+  private read(lane: SpillLane): void {
     const { signal } = this;
-    sleep(afterMs, signal)
-      .then(() => lane.read())
+    this.caughtUp
+      ?.then(() => lane.read())
       .catch((error: unknown) => signal.aborted || this.options.onLost(error));
   }
 

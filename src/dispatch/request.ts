@@ -3,6 +3,7 @@ import { z } from 'zod/v4';
 
 import { messageOf, ValidationError } from '../core/errors';
 import { MAX_TEXT, TRACEPARENT } from '../domain/message';
+import { HEADER } from '../domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../domain/settings';
 import { currentTime } from '../core/time';
 import { describeIssue } from '../core/validation';
@@ -254,6 +255,9 @@ function nameProblem(name: string): Problem | undefined {
       'is set by Deduplicate By',
       'Set Deduplicate By to Custom Key, and enter the key there.',
     ];
+  }
+  if (lower === HEADER.sendOrder) {
+    return ['is set by Dispatch', 'Remove the header, and sort the input items instead.'];
   }
   if (RESERVED_PREFIXES.some((prefix) => lower.startsWith(prefix))) {
     return ['is reserved', 'Use a name that does not start with x-swarm- or x-death.'];

@@ -8,6 +8,7 @@ import type { Outgoing, Publisher } from '../domain/message';
 import type { JsonObject } from '../core/json';
 import { type Reference, withCleanNames } from '../domain/reference';
 import { claimsIn } from '../messages/claims';
+import { nextOrder } from '../messages/sendOrder';
 import {
   deletePayload,
   extendPayloads,
@@ -227,11 +228,14 @@ export async function messageFor(
   { settings, withRedis, passOn }: Omit<SendingContext, 'publisher'>,
 ): Promise<Outgoing> {
   const { request, fingerprint, body, offload } = prepared;
+  // Number the message before the first `await`, after which later tasks can overtake it.
+  const order = nextOrder();
   const grants = grantsHeader(await passedOn(body, passOn));
   const stored = offload && (await withRedis?.((redis) => offloadData(prepared, settings, redis)));
   const message = taskMessage(request, {
     fingerprint,
     body,
+    order,
     ...details,
     ...stored,
     rights: grants,

@@ -24,12 +24,18 @@ export interface Delivery {
   readonly exchange: string;
   readonly routingKey: string;
   readonly redelivered: boolean;
-  /** True if the message was redelivered only because its queue was paused, and its task never started. */
+  /** True if the message was redelivered only because of a pause or a shutdown, and its task never started. */
   readonly isUnstarted?: boolean;
+  /** True if the trigger went beyond its prefetch to collect the redeliveries that this message came with. */
+  readonly exceedsPrefetch?: boolean;
   /** The message's rank, if it has already been determined. */
   readonly rank?: Rank | undefined;
   readonly tag: DeliveryTag;
 }
+
+/** Whether RabbitMQ has put the message back into its queue before. */
+export const wasReturned = ({ redelivered, isUnstarted }: Delivery): boolean =>
+  redelivered || isUnstarted === true;
 
 /** A message's place in the order of sending. Ranks are compared as strings. See `messages/rank.ts`. */
 export type Rank = string;

@@ -26,6 +26,8 @@ export const OWN_PREFIX = 'x-swarm-';
 
 export const HEADER = {
   idempotencyKey: 'x-idempotency-key',
+  /** A number that grows with each message of a sender. It needs no signature, so any sender may set it. */
+  sendOrder: 'x-send-order',
   version: 'x-swarm-version',
   /** JSON with `task_id` and `intent`, for a message whose body contains only the task's data. */
   names: 'x-swarm-names',

@@ -148,6 +148,13 @@ interface Leased {
   readonly attemptInfo: AttemptInfo;
 }
 
+/** Where a trigger has republished a task, and when its message enters that queue (Unix time in ms). */
+export interface Whereabouts {
+  /** A lane queue, or '' for the task queue. */
+  readonly lane: string;
+  readonly dueAt: number;
+}
+
 export type AcquireLeaseResult =
   | ({ readonly kind: 'acquired'; readonly crashes: number } & Leased)
   /**
@@ -155,8 +162,12 @@ export type AcquireLeaseResult =
    * to Redis.
    */
   | { readonly kind: 'lease_held'; readonly askAgainMs: number; readonly running: boolean }
-  /** An earlier task with the same key has not ended. */
-  | { readonly kind: 'waiting_for_key'; readonly askAgainMs: number }
+  /** An earlier task with the same key has not ended. `earlier` is set if that task was set aside before it started. */
+  | {
+      readonly kind: 'waiting_for_key';
+      readonly askAgainMs: number;
+      readonly earlier?: Whereabouts;
+    }
   | WithoutRun;
 
 /**

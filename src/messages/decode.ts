@@ -20,6 +20,7 @@ import {
 import { firstProblem } from '../core/validation';
 import { isObject, type JsonObject, sha256 } from '../core/json';
 import { secondsToMs } from '../core/values/dates';
+import { orderIn } from './sendOrder';
 
 type TenantFrom = ConsumerSettings['tenantFrom'];
 
@@ -55,6 +56,12 @@ export function decode(
     return invalidKey(`must be a string or a number, not ${type}`);
   }
   if (String(key).length > MAX_KEY) return invalidKey(`is longer than ${MAX_KEY} characters`);
+  if (HEADER.sendOrder in headers && orderIn(headers) === undefined) {
+    return unreadable(
+      'invalid_header',
+      `${HEADER.sendOrder} must be a number from 0 with at most 20 digits: send the Unix time in microseconds`,
+    );
+  }
   const replays = headers[HEADER.replays];
   const requeued = headers[HEADER.requeued] !== undefined;
   const sentAt = sentAtOf(delivery);

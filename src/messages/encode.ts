@@ -18,6 +18,7 @@ import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/
 import { hasDeadline, patchBody } from './patchBody';
 import { fingerprint, type Hop, type Reference } from '../domain/reference';
 import { type JsonObject, sha256 } from '../core/json';
+import { nextOrder } from './sendOrder';
 
 /*
  * Builds the body, properties and headers of the messages that this package publishes. `signature.ts` signs them before
@@ -60,6 +61,8 @@ export interface TaskDetails {
   readonly messageId?: string;
   /** The time of sending (Unix time in ms). */
   readonly now?: number;
+  /** Defaults to the next order number of this process. */
+  readonly order?: string;
   /** The recipients of the task's completion callbacks: see `recipientOf`. */
   readonly callbacks?: readonly string[] | undefined;
   /** Set if the task is a child in a group. */
@@ -102,6 +105,8 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
     headers: {
       ...request.headers,
       [HEADER.idempotencyKey]: details.key,
+      // In an array, so that triggers of earlier releases leave the header out of their output.
+      [HEADER.sendOrder]: [details.order ?? nextOrder()],
       [HEADER.version]: WIRE_VERSION,
       [HEADER.fingerprint]: details.fingerprint,
       [HEADER.firstSeen]: new Date(now).toISOString(),
@@ -207,6 +212,7 @@ export function joinMessage(
       rights: grantsHeader(claims, true),
       messageId: key,
       now: closedAt,
+      order: String(closedAt * 1000),
       child: outer,
       parent,
       round,

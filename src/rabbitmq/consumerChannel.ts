@@ -138,6 +138,8 @@ export interface ConsumerChannelOptions {
   onDelivery(delivery: Delivery): void;
   /** A hook that can transform a redelivered message before it is processed, whether it was pushed or pulled. */
   restore?(delivery: Delivery): Delivery;
+  /** Called when `resize` cancels a consumer to which messages may be in transit. */
+  onCanceling?(cancel: Promise<unknown>): void;
   /** Called when RabbitMQ cancels the consumer. The channel stays open. */
   onCanceled(reason: string): void;
   /** Called when the channel closes unexpectedly. `error` is undefined if the connection was lost. */
@@ -173,6 +175,7 @@ export class ConsumerChannel {
   private open = true;
   private isCanceled = false;
   private registrations = 0;
+  private lastChange: Promise<unknown> = Promise.resolve();
   private deliveryListener: (() => void) | undefined;
   private readonly acks = new Acks((tag, upTo) => this.sendAck(tag, upTo));
 
@@ -219,6 +222,11 @@ export class ConsumerChannel {
     return oldest !== undefined && this.acks.countOf(oldest.tag) >= oldest.prefetch;
   }
 
+  /** Whether no consumer can receive another delivery. */
+  get isFull(): boolean {
+    return this.consumers.every(({ tag, prefetch }) => this.acks.countOf(tag) >= prefetch);
+  }
+
   /** The unacked deliveries, in delivery order. They are only tracked if the `restore` option is set. */
   get held(): Held[] {
     return this.open ? this.acks.held : [];
@@ -235,7 +243,7 @@ export class ConsumerChannel {
 
   /**
    * Changes the channel's total prefetch by adding or cancelling consumers. A quorum queue cannot change the prefetch
-   * of an existing consumer. Calls must not overlap.
+   * of an existing consumer.
    *
    * - An increase adds a consumer. At `MAX_CONSUMERS`, the consumer with the smallest prefetch is cancelled first.
    * - A decrease cancels the newest consumers.
@@ -245,6 +253,33 @@ export class ConsumerChannel {
    * @param maxUnacked limits an increase, so that the channel's `capacity` does not grow beyond this number
    */
   async resize(prefetch: number, maxUnacked = Infinity): Promise<void> {
+    await this.inTurn(() => this.setPrefetch(prefetch, maxUnacked));
+  }
+
+  /** Lets one delivery exceed the prefetch, through a consumer that lasts until `arrival` resolves. */
+  async takeOneMore(arrival: () => Promise<void>): Promise<void> {
+    await this.inTurn(async () => {
+      if (this.isCanceled) return;
+      await this.register(1);
+      await arrival();
+      for (const { tag } of this.consumers.splice(-1)) await this.channel.cancel(tag);
+    });
+  }
+
+  /** Replaces the consumers, so that their deliveries no longer count toward the prefetch. */
+  async renewCredit(): Promise<void> {
+    await this.inTurn(async () => {
+      const { prefetch } = this;
+      await this.setPrefetch(0);
+      await this.setPrefetch(prefetch);
+    });
+  }
+
+  private inTurn(change: () => Promise<void>): Promise<unknown> {
+    return (this.lastChange = this.lastChange.then(change, change));
+  }
+
+  private async setPrefetch(prefetch: number, maxUnacked = Infinity): Promise<void> {
     const { consumers } = this;
     while (this.prefetch > prefetch) await this.cancelOne(consumers.length - 1);
     if (this.prefetch === prefetch || this.capacity >= maxUnacked) return;
@@ -257,7 +292,11 @@ export class ConsumerChannel {
   }
 
   private async cancelOne(index: number): Promise<void> {
-    for (const { tag } of this.consumers.splice(index, 1)) await this.channel.cancel(tag);
+    for (const { tag, prefetch } of this.consumers.splice(index, 1)) {
+      const cancel = this.channel.cancel(tag);
+      if (this.acks.countOf(tag) < prefetch) this.options.onCanceling?.(cancel);
+      await cancel;
+    }
   }
 
   private async register(prefetch: number): Promise<void> {

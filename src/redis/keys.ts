@@ -18,6 +18,13 @@ export class Keys {
 
   /** Hash: the record of a task. `taskRecord.ts` lists its fields. */
   readonly task = (queueId: string, key: string) => `${this.ofQueue(queueId)}:task:${short(key)}`;
+  /**
+   * Sorted set: the unstarted tasks of a key that a trigger has republished. See `setAside.ts`.
+   *
+   * `shared/setAside.lua` builds the same key name.
+   */
+  readonly setAside = (queueId: string, key: string) =>
+    `${this.ofQueue(queueId)}:aside:${short(key)}`;
   /** SCAN pattern that matches every task record. */
   readonly anyTask = () =>
     `${this.prefix.replace(/[\\*?[\]]/g, '\\$&')}:${WIRE_VERSION}:{*}:task:*`;
@@ -90,7 +97,7 @@ export class Keys {
   readonly controls = (queueId: string) => `${this.ofQueue(queueId)}:controls`;
   /** Channel: announces Pause, Resume or Retry Now for the queue, and the deletion of its outage record. */
   readonly controlsChanged = (queueId: string) => `${this.controls(queueId)}-changed`;
-  /** Hash: the deliveries that were returned to RabbitMQ because the queue was paused. See `handBack.ts`. */
+  /** Hash: the deliveries that were returned to RabbitMQ for a pause or a shutdown. See `handBack.ts`. */
   readonly handedBack = (queueId: string) => `${this.ofQueue(queueId)}:handed-back`;
 
   /** The keys that `shared/countEnd.lua` updates when a task ends. */

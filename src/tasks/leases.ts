@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
+import { currentTime } from '../core/time';
 import { serializeMembership } from '../domain/groups';
 import type { Rank } from '../domain/message';
 import { HEADER } from '../domain/names';
 import { conversationHeaderOf } from '../messages/conversation';
-import { timeOfRank } from '../messages/rank';
+import { queuedAtOf } from '../messages/rank';
 import { isWaitLimitId } from '../messages/waitLimit';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
@@ -169,6 +170,7 @@ export class TaskLeases extends Renewals<KeptLease> {
     const { settings, redis, queueId, lists, isQueued, lateMs } = this.options;
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = settings;
     const deliveries: string[] = [];
+    const clockOffset = currentTime() - performance.now();
     for (const { task, rank, isBehind } of all) {
       const fields = lists.fieldsOf(task);
       const texts = [
@@ -178,8 +180,8 @@ export class TaskLeases extends Renewals<KeptLease> {
       ];
       if (!texts.some(Boolean)) texts.length = 0;
       const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
-      const time = isBehind ? '' : timeOfRank(rank);
-      const delivery = `${arrivalOf(task)} ${sent} ${time} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
+      const lag = Math.max(0, Math.round(clockOffset + task.arrivedAt - queuedAtOf(task)));
+      const delivery = `${arrivalOf(task)} ${sent} ${rank} ${isBehind ? 1 : 0} ${lag} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
       deliveries.push(
         task.messageId,
         `${task.fingerprint} ${delivery} ${texts.length} ${fields.length}`,
@@ -281,7 +283,11 @@ export function parseAcquireResult(key: string, reply: readonly string[]): Acqui
     case 'lease_held':
       return { kind, askAgainMs: Number(first), running: second === '1' };
     case 'waiting_for_key':
-      return { kind, askAgainMs: Number(first) };
+      return {
+        kind,
+        askAgainMs: Number(first),
+        ...(second && { earlier: { dueAt: Number(second), lane: third } }),
+      };
     case 'superseded':
       return { kind, dueInMs: Number(first), state: second as TaskState };
     case 'duplicate':

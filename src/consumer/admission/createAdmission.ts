@@ -95,6 +95,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     limits,
     capacity,
     prefetch: options.prefetch,
+    setAside: options.setAside,
   });
   jobs.scheduler = driver.job();
 

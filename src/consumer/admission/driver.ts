@@ -1,13 +1,14 @@
 import type { Job } from '../../core/jobs';
 import { ClosedError, sleep } from '../../core/retryWhileUnavailable';
 import type { EmitEvent } from '../../domain/events';
+import type { Rank } from '../../domain/message';
 import { type ConsumerSettings, declaredDelayMs } from '../../domain/settings';
 import type { AcquireLeaseResult, Task } from '../../domain/task';
 import type { LimitWait } from '../../domain/waits';
-import { rankOf } from '../../messages/rank';
 import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { TaskLeases } from '../../tasks/leases';
+import type { SetAside } from '../../tasks/setAside';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
 import type { Requeue, Spill } from './exits';
 import { PASS, type Verdict } from './gate';
@@ -23,6 +24,7 @@ export interface DriverOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly taskLeases: TaskLeases;
+  readonly setAside: SetAside;
   readonly queueCounters: QueueCounters;
   readonly waitForRedis: WaitForRedis;
   readonly emit: EmitEvent;
@@ -144,13 +146,13 @@ export class Driver implements Backlog {
   }
 
   /** Returns the ticket of a new delivery. The caller must pass it to `close` in the end. */
-  ticketFor(task: Task, signal: AbortSignal, source: LaneSource | undefined): Ticket {
+  ticketFor(task: Task, rank: Rank, signal: AbortSignal, source: LaneSource | undefined): Ticket {
     const demands: Demand[] = [];
     for (const limit of this.options.limits.values()) {
       const demand = limit.demandOf(task);
       if (demand) demands.push(demand);
     }
-    return new Ticket(task, signal, rankOf(task.delivery), demands, source);
+    return new Ticket(task, signal, rank, demands, source);
   }
 
   /**
@@ -266,7 +268,7 @@ export class Driver implements Backlog {
   }
 
   private async askLease(entry: Ticket, isBehind: boolean): Promise<void> {
-    const { taskLeases, waitForRedis, emit } = this.options;
+    const { taskLeases, setAside, waitForRedis, emit } = this.options;
     const { task, signal, arrival } = entry;
     const request = () => taskLeases.acquireLease(task, arrival.rank, isBehind);
     const found = (entry.leaseReply = await waitForRedis(request, signal));
@@ -275,7 +277,12 @@ export class Driver implements Backlog {
       emit('waiting_for_lease', { key: task.key, askAgainMs: found.askAgainMs });
       this.watch(task.key);
     }
-    this.step({ kind: 'lease_reply', entry, reply: leaseReplyOf(found) });
+    const earlier = found.kind === 'waiting_for_key' ? found.earlier : undefined;
+    this.step({ kind: 'lease_reply', entry, reply: leaseReplyOf(found), earlierIn: earlier?.lane });
+    if (!earlier || !this.scheduler.isNextOfKey(entry)) return;
+    // After a failure, the next poll tries again.
+    const isGone = await setAside.forgetIfGone(task, arrival.rank, earlier).catch(() => false);
+    if (isGone) this.step({ kind: 'key_changed', key: task.key });
   }
 
   private watch(key: string): void {

@@ -78,9 +78,9 @@ export class Ticket extends Entry {
       fingerprint,
       rank,
       demands,
-      // A queue with conversations may prefetch more tasks than can run. If they all held leases, a process crash would
-      // raise the crash count of tasks that never started.
-      takesSlot: conversationHeaderOf(delivery) !== '',
+      // After a restart, or with conversations, more tasks may be delivered than can run. If they all held leases, a
+      // process crash would raise the crash count of tasks that never started.
+      takesSlot: delivery.exceedsPrefetch === true || conversationHeaderOf(delivery) !== '',
       isUrgent: isUrgent(task),
       isRetry: HEADER.attempt in delivery.headers,
       isRedelivered: delivery.redelivered,

@@ -1,5 +1,5 @@
--- Stores a note for each message that was requeued because its queue was paused. The note says how far processing had
--- got.
+-- Stores a note for each message that was requeued for a pause or a shutdown. The note says how far processing had got,
+-- and a second field has the message's rank.
 --
 -- ARG.notes: `name` is the message's hash. An entry without `progress` deletes the note.
 -- Reply: 1.

@@ -14,8 +14,9 @@
 --      - arrival: an ID of the delivery. The owner prefix and this ID together identify the lease holder. The holder
 --        can therefore repeat the call if the reply is lost.
 --      - sending time (Unix time in ms, or '')
---      - rank: the timestamp that orders deliveries waiting for the key ('' if another delivery in the same process
---        goes first)
+--      - rank (see src/messages/rank.ts)
+--      - 1 if another delivery in the same process goes first, else 0
+--      - lag: how long the message may have waited in the task queue, in ms
 --      - 1 if the message was delivered before, else 0
 --      - `retry`, `wait_limit` (the timeout message of a Wait node) or ''
 --      - the number of arguments in c, and the number in d
@@ -30,7 +31,7 @@
 -- | acquired fence crashes attempt_info first_seen waited | run the task, unbatched if `waited` is 1; `crashes` is 0 unless the previous lease has just expired |
 -- | lease_held ms running (0 or 1) | another delivery of the task holds the lease, and this one must not be dropped |
 -- | superseded ms state | a newer message of the task is due in `ms`; requeue this one until then, in case RabbitMQ lost the newer one |
--- | waiting_for_key ms | a different task with this key goes first |
+-- | waiting_for_key ms due_at lane | a different task with this key goes first; the last two say where it was set aside, if it was |
 -- | duplicate state | drop the delivery |
 -- | outcome_pending fence outcome outcome_data attempt_info | settle the outcome that was reported |
 -- | retry_unpublished retry_id delay_ms attempt_info | publish the retry again |
@@ -45,6 +46,7 @@
 -- include tasks/attemptInfo
 -- include redis/fields
 -- include tasks/history
+-- include tasks/setAside
 -- How long to wait for an overdue message, in ms.
 local grace = GRACE_MS + ARG.lateMs
 local now, lease_until, first_fence = int(now_ms), int(now_ms + ARG.leaseMs), next_fence()
@@ -77,7 +79,7 @@ end
 
 local function acquire(key, delivery, is_new)
   delivery.is_marked = delivery.is_delayed and redis.call('EXISTS', marker_of(key, delivery.id)) == 1
-  if delivery.rank ~= '' and not delivery.is_marked and (is_new or redis.call('EXISTS', key) == 0) then
+  if not delivery.is_behind and not delivery.is_marked and (is_new or redis.call('EXISTS', key) == 0) then
     return begin(key, delivery, first_fence)
   end
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
@@ -92,7 +94,7 @@ local function acquire(key, delivery, is_new)
   -- as a cancellation.
   if task.withdrawn then return {'duplicate', 'done'} end
   if not state and delivery.is_marked then return {'duplicate', 'done'} end
-  if not state and delivery.rank == '' then return {'waiting_for_key', '1000'} end
+  if not state and delivery.is_behind then return {'waiting_for_key', '1000'} end
   if not state then return begin(key, delivery, first_fence) end
   local is_owner = state == 'running' and task.owner == delivery.owner
   -- A message with the dead letter's ID is the dead letter itself, moved back to the queue by hand.
@@ -103,7 +105,7 @@ local function acquire(key, delivery, is_new)
   elseif not is_moved_back then
     local is_anonymous = not task.fingerprint
     local order, detail = order_of(key, delivery, task)
-    if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay)) end
+    if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay, delivery.has_backlog)) end
     -- A task canceled before its first delivery has no task ID, tenant or title yet. Copy them from this message.
     if is_anonymous and task.fingerprint and description_of(delivery) then redis.call('HSET', key, description_of(delivery)) end
     if order then return {order, detail} end
@@ -232,14 +234,34 @@ local function acquire(key, delivery, is_new)
   return {'duplicate', state}
 end
 
+-- Like `acquire`, for a key whose tasks may have been set aside. During a Cluster slot migration the set may be on
+-- another node, and is then ignored.
+local function acquire_in_turn(key, delivery, is_new, set)
+  delivery.has_backlog = redis.pcall('EXISTS', set) == 1
+  if not delivery.has_backlog then return acquire(key, delivery, is_new) end
+  local earlier = not delivery.is_behind and earlier_than(set, delivery.rank, 1)[1]
+  if earlier then delivery.is_behind = true end
+  local reply = acquire(key, delivery, is_new)
+  if type(reply) == 'string' or reply[1] ~= 'waiting_for_key' then
+    remove_rank(set, delivery.rank)
+  elseif earlier then
+    reply[3], reply[4] = whereabouts(earlier)
+  end
+  return reply
+end
+
+local sets = {}
+for i, key in ipairs(KEY.tasks) do sets[i] = aside_of(key) end
+local decide = redis.pcall('EXISTS', unpack(sets)) == 0 and acquire or acquire_in_turn
 local replies, at, is_met = {}, ARG.deliveries - 1, {}
 local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0
 -- Reuse one table for all deliveries, to avoid allocations.
 local delivery = {}
 for i, key in ipairs(KEY.tasks) do
-  local fingerprint, arrival, sent, rank, seen, delay, texts, fields = string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (.*)')
+  local fingerprint, arrival, sent, rank, behind, lag, seen, delay, texts, fields =
+    string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (%S*) (.) (.*)')
   delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARG.ownerPrefix .. arrival
-  delivery.sent, delivery.rank, delivery.seen = sent, rank, seen == '1'
+  delivery.sent, delivery.rank, delivery.is_behind, delivery.lag, delivery.seen = sent, rank, behind == '1', lag, seen == '1'
   delivery.is_delayed, delivery.is_wait_limit = delay ~= '', delay == 'wait_limit'
   if texts == '0' then
     delivery.replays, delivery.group, delivery.lines, at = '', '', '', at + 2
@@ -247,7 +269,7 @@ for i, key in ipairs(KEY.tasks) do
     delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 5
   end
   delivery.first_field, delivery.last_field = at + 1, at + fields
-  replies[i] = acquire(key, delivery, are_all_new and not is_met[key])
+  replies[i] = decide(key, delivery, are_all_new and not is_met[key], sets[i])
   at, is_met[key] = delivery.last_field, true
 end
 return replies

@@ -397,8 +397,7 @@ describe('when no overflow queue is available', () => {
     await event('lanes_exhausted');
     host.runs[0]?.end(failure());
     const ran = await host.release().ran('k', 61);
-    expect(ran.slice(0, 2)).toEqual(['k/0', 'k/0']);
-    expect(ran.slice(1).sort()).toEqual(sent.sort());
+    expect(ran).toEqual(['k/0', ...sent]);
   });
 
   test('while a task is at a Wait node, later tasks with the same key do not block the queue', async () => {

@@ -65,6 +65,8 @@ export class Entry {
   isResting = false;
   /** Whether the last lease request claimed the next turn of the key. Redis remembers that. */
   claimsKey = false;
+  /** The queue that holds an earlier task with the same key, according to Redis. */
+  seeks: string | undefined;
   /** Whether the task has already begun through another delivery. */
   isCopy = false;
   /** When the task's key counts as stalled, if it is next and nothing in this process holds the key. */

@@ -10,6 +10,9 @@
  *
  * Step 2 spares the tasks that wait for a key, unless the key is stalled. The message that they wait for may then be
  * behind them in the queue.
+ *
+ * After a fault, a lane may be out of order. If the next task of a key is somewhere in it, the lane is searched: it is
+ * read on, and the tasks for which there is no room go to its back again.
  */
 import { getOrInsert } from '../../../core/maps';
 import type { Rank } from '../../../domain/message';
@@ -23,9 +26,12 @@ import type { Command, LaneHead, LaneInput, Surroundings } from './protocol';
 
 const PLACES_PER_SLOT = 4;
 const MIN_CAPACITY = 32;
-const MAX_CAPACITY = 400;
+export const MAX_CAPACITY = 400;
 /** How long a group's lane is not read after one of its tasks was briefly requeued, so that the task is back first. */
 const RENEWAL_PAUSE_MS = 3 * RENEWAL.delayMs;
+
+/** A search moves each message through its lane at most once in this time, because the sought task may be gone. */
+const SEARCH_ROUND_MS = 1000;
 
 export const backlogCapacityFor = (prefetch: number): number =>
   Math.min(Math.max(PLACES_PER_SLOT * prefetch, MIN_CAPACITY), MAX_CAPACITY);
@@ -36,6 +42,8 @@ class Lane {
   /** The rank of the last message that was read. Before the first read, that of the first message. */
   front: Rank | undefined;
   last: LaneHead | undefined;
+  /** When the lane may be read past a waiting task again. */
+  searchFrom = 0;
   /** Whether the reader waits for the command `pull`. */
   isReady = false;
   /** Whether a move has ended since the last `pull`, whose answer may therefore be out of date. */
@@ -51,6 +59,8 @@ interface Lines<E extends Entry> {
   issue(command: Command<E>): void;
   evict(entry: E, exit: Requeue | Spill): void;
   isNextOfKey(entry: E): boolean;
+  /** Whether other tasks in this process wait for the entry to take its turn at their key. */
+  isAwaited(entry: E): boolean;
   keyChanged(key: string): void;
 }
 
@@ -111,10 +121,14 @@ export class Overflow<E extends Entry> {
     const group = entry.group as string;
     const entries = getOrInsert(this.groups, group, () => []);
     if (entries.includes(entry)) return;
-    const { waitedIn } = entry.arrival;
+    const { waitedIn, isRedelivered } = entry.arrival;
     const source = this.sourceOf(entry);
     if (waitedIn === deferredFrom(group)) this.deferrals.returned(group);
-    if (!source || waitedIn !== group || this.isSought(source)) this.counted.add(entry);
+    const isHead =
+      source &&
+      waitedIn === group &&
+      (isRedelivered || entries.every((one) => this.counted.has(one)));
+    if (!isHead) this.counted.add(entry);
     if (source?.pulled.has(entry)) source.pulled.set(entry, true);
     insert(entries, entry, byRank);
   }
@@ -217,6 +231,7 @@ export class Overflow<E extends Entry> {
 
   private read(lane: Lane, head: LaneHead | undefined): void {
     lane.last = head;
+    lane.searchFrom = head ? this.surroundings.now() + SEARCH_ROUND_MS - head.ageMs : 0;
     if (!head && (lane.wasFilled || [...this.moving.values()].includes(lane))) return;
     lane.front = head?.rank;
     this.assign(lane, head && (lane.group ?? head.group));
@@ -231,6 +246,8 @@ export class Overflow<E extends Entry> {
 
   /** Whether the next task of a key waits for an earlier task in the lane. Later tasks must then not hold up the lane. */
   private isSought(lane: Lane): boolean {
+    if (this.surroundings.now() < lane.searchFrom) return false;
+    if (this.entries.some(({ seeks }) => seeks === lane.name)) return true;
     const first = this.groups.get(lane.group ?? '')?.find(({ isCopy }) => !isCopy);
     return first?.waitsFor === 'key' && isBehind(first, lane) && this.lines.isNextOfKey(first);
   }
@@ -277,14 +294,18 @@ export class Overflow<E extends Entry> {
   /** Returns the entries of a group that may move to the back of its lane. */
   private movable(group: string): E[] {
     const lane = this.laneOf(group);
-    return (this.groups.get(group) ?? []).filter((entry) => {
+    const entries = this.groups.get(group) ?? [];
+    const isSearched = lane && entries.some(({ seeks }) => seeks === lane.name);
+    const movable = entries.filter((entry) => {
       const { keyGroup, waitedIn, isRetry } = entry.arrival;
       if (entry.step !== 'in_line' || !this.counted.has(entry)) return false;
       // The next task of a key stays, because all others wait for it.
       const isFollower = entry.waitsFor === 'key' && !this.lines.isNextOfKey(entry);
       if (group === keyGroup && !isFollower) return false;
-      return !lane || isRetry || (waitedIn !== group && isBehind(entry, lane));
+      return !lane || isSearched || isRetry || (waitedIn !== group && isBehind(entry, lane));
     });
+    // A search keeps the earliest tasks that it has found.
+    return isSearched ? movable.slice(-1) : movable;
   }
 
   private moveGroup(group: string, lane: Lane): void {
@@ -302,6 +323,8 @@ export class Overflow<E extends Entry> {
         (entry) =>
           (entry.step === 'in_line' || entry.step === 'watching_lease') &&
           this.counted.has(entry) &&
+          // The tasks that await an entry could otherwise crowd it out each time that it returns.
+          !this.lines.isAwaited(entry) &&
           (isStalled || entry.waitsFor !== 'key'),
       );
     }).at(-1);

@@ -28,6 +28,8 @@ export interface LaneHead {
   readonly group: string | undefined;
   readonly rank: Rank;
   readonly isRedelivered: boolean;
+  /** How long the message has been in the queue. */
+  readonly ageMs: number;
 }
 
 export type Input<E extends Entry> =
@@ -39,7 +41,13 @@ export type Input<E extends Entry> =
   | { readonly kind: 'rested'; readonly entry: E }
   /** A granted permit is free again. */
   | { readonly kind: 'permit_ended'; readonly line: string }
-  | { readonly kind: 'lease_reply'; readonly entry: E; readonly reply: LeaseReply }
+  /** `earlierIn` names the queue in which an earlier task with the same key was set aside. */
+  | {
+      readonly kind: 'lease_reply';
+      readonly entry: E;
+      readonly reply: LeaseReply;
+      readonly earlierIn?: string | undefined;
+    }
   /** An admitted delivery that has no slot is ready to use one. */
   | { readonly kind: 'wants_slot'; readonly entry: E }
   /** An admitted delivery has passed all remaining checks. */

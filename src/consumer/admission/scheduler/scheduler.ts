@@ -22,7 +22,7 @@
  * 2. A delivery that is `in_line` holds no slot. If it waits for its key, it holds no permit either.
  * 3. A delivery has at most one request in flight, and does not leave during it.
  * 4. A delivery claims its key only if no different task with that key and a lower rank is here. This holds wherever
- *    that task waits, and until it has left.
+ *    that task waits, and until it has left. From then on, Redis keeps its place (`tasks/setAside.ts`).
  * 5. No slot stays free while a delivery needs one, and every task starts in the end, even without notifications.
  * 6. Nothing remains of a closed delivery.
  *
@@ -83,7 +83,9 @@ export class Scheduler<E extends Entry> {
     this.overflow = new Overflow(surroundings, {
       issue: (command) => this.commands.push(command),
       evict: (entry, exit) => this.leave(entry, exit),
-      isNextOfKey: (entry) => this.nextOf(entry.arrival.key) === entry,
+      isNextOfKey: (entry) => this.isNextOfKey(entry),
+      isAwaited: (entry) =>
+        this.isNextOfKey(entry) && this.keys.get(entry.arrival.key)?.at(-1) !== entry,
       keyChanged: (key) => this.changedKeys.push(key),
     });
   }
@@ -104,6 +106,11 @@ export class Scheduler<E extends Entry> {
 
   has(key: string): boolean {
     return this.keys.has(key);
+  }
+
+  /** Whether no earlier task with the entry's key waits in this process. */
+  isNextOfKey(entry: E): boolean {
+    return this.nextOf(entry.arrival.key) === entry;
   }
 
   step(input: Input<E>): Command<E>[] {
@@ -133,6 +140,7 @@ export class Scheduler<E extends Entry> {
       case 'permits_changed':
         return this.wakeLine(input.line);
       case 'lease_reply':
+        input.entry.seeks = input.earlierIn;
         return this.takeLeaseReply(input.entry, input.reply);
       case 'wants_slot':
         return this.takeSlot(input.entry, 'run');
@@ -426,6 +434,7 @@ export class Scheduler<E extends Entry> {
     entry.group = keyGroup;
     // A request from behind says nothing about the key, so ask again on reaching the front.
     if (reply === 'key' && !entry.claimsKey) entry.isDue = true;
+    if (entry.seeks !== undefined) entry.claimsKey = false;
     if (lane !== undefined) this.leave(entry, { kind: 'spill', lane });
     else this.wait(entry, entry.isCopy ? 'watching_lease' : 'in_line', reply);
   }
@@ -447,6 +456,11 @@ export class Scheduler<E extends Entry> {
     const next = this.nextOf(key);
     for (const entry of this.keys.get(key) ?? []) {
       if (entry.step === 'watching_lease' && entry.isDue) this.askAgain(entry);
+      if (entry !== next && entry.seeks !== undefined) {
+        // The task that it sought may have arrived.
+        entry.seeks = undefined;
+        entry.isDue = true;
+      }
       if (entry.step !== 'in_line' || entry.waitsFor !== 'key') continue;
       const isIdle = entry === next && !this.runsHere(key);
       entry.stallsAt = isIdle

@@ -17,9 +17,9 @@
 -- A redelivery without an ID is recognised by its content.
 --
 -- Several deliveries in one process may wait for the same key. Only the first of them can be next in line. The others
--- have an empty `delivery.rank`.
+-- have `delivery.is_behind`, as does a delivery that waits for a task that was set aside.
 --
--- `start_next(key, task, is_replay)` resets the record for the next task, and returns a new fencing token and a TTL.
+-- `start_next` resets the record for the next task, and returns a new fencing token and a TTL.
 -- If the old task ended, its messages are added to the `past` list, which marks them as duplicates. If it never ended,
 -- its messages may still arrive and must not be dropped. For a dead-letter replay, the record also keeps its history
 -- and LLM usage, so that users see the earlier attempts and the total cost.
@@ -29,6 +29,9 @@
 -- include tasks/messageName
 -- include redis/usage
 local MAX_PAST = 4000
+-- A crash while a backlog is being moved doubles hundreds of messages. Each copy must still be recognised after all the
+-- originals have run, or an old update would run again.
+local MAX_PAST_IN_BACKLOG = 32000
 -- Tasks with the same idempotency key run one at a time. The task that is next in line loses its place if it does not
 -- poll for this many ms.
 local AHEAD_MS = 60000
@@ -93,9 +96,9 @@ local function order_of(key, delivery, task)
     or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
   if same_content and (is_known or delivery.replays ~= '') then return nil end
 
-  local rank = tonumber(delivery.rank)
+  local rank = not delivery.is_behind and tonumber(string.match(delivery.rank, '^%d+'))
   if is_ahead and not rank then
-    -- This delivery loses its place as next in line, because another delivery in the same process must go first.
+    -- This delivery loses its place as next in line, because an earlier task has turned up.
     redis.call('HDEL', key, 'ahead')
     wake_waiters(key, task)
     task.ahead, is_ahead = nil, false
@@ -110,14 +113,16 @@ local function order_of(key, delivery, task)
     return 'conflict', state
   end
 
+  -- A retry or requeued message returns at the back of the queue, so it may be as late as this delivery was.
+  local return_grace = grace + delivery.lag
   local wait
   if state == 'running' then
     -- Another task with this key is running, so wait. Stop waiting `grace` ms after its lease expires, because the task
     -- is then presumed lost. If it has reported an outcome, however, wait until the outcome is processed.
-    wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + grace) and POLL_MS
+    wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + (task.released and return_grace or grace)) and POLL_MS
   elseif not ended then
     local retry_at = tonumber(task.retry_at) or 0
-    wait = (task.outcome or now_ms <= retry_at + grace) and math.max(POLL_MS, retry_at - now_ms)
+    wait = (task.outcome or now_ms <= retry_at + return_grace) and math.max(POLL_MS, retry_at - now_ms)
   elseif state == 'dead_lettered' and task.published ~= '1' then
     -- Wait, because the current task's record is still needed to publish its dead letter.
     wait = now_ms <= ended + grace and POLL_MS
@@ -160,7 +165,7 @@ local function mark_delayed_messages(key, task, ms)
   if task.retry_id then mark(task.retry_id) end
 end
 
-local function start_next(key, task, is_replay)
+local function start_next(key, task, is_replay, has_backlog)
   -- Use at least the record's remaining TTL, which lasts until every delayed message with this key has arrived.
   local left_ms = int(math.max(redis.call('PTTL', key), tonumber(ttl)))
   -- Treat a dead-lettered task as unfinished until its dead letter is published. If it counted as ended, its
@@ -169,7 +174,8 @@ local function start_next(key, task, is_replay)
   if has_ended then mark_delayed_messages(key, task, left_ms) end
   local names = has_ended and (task.ids or name_of(task.id or '', task.fingerprint))
   local past = task.past and names and task.past .. '\n' .. names or task.past or names or ''
-  if #past > MAX_PAST then past = string.match(string.sub(past, -MAX_PAST), '\n(.*)') or '' end
+  local max_past = has_backlog and MAX_PAST_IN_BACKLOG or MAX_PAST
+  if #past > max_past then past = string.match(string.sub(past, -max_past), '\n(.*)') or '' end
   local earlier = is_replay and history_before_replay(key, task)
   local kept = is_replay and read_fields(key, unpack(KEPT)) or {}
   kept.not_done = task.not_done

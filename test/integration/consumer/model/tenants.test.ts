@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 
 import { laneOf } from '../../../../src/domain/names';
 import { SEED } from '../../../support/seed';
-import { makeRepeatable } from './randomEvents';
+import { makeRepeatable, weighted } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 import { QUEUE, type Message } from './simulatedBroker';
 import { complete, expectFreePermits, expectNewTenantToStart } from './tenants/completion';
@@ -94,12 +94,16 @@ const setups = (triggers: fc.Arbitrary<number>) =>
     pace: fc.constantFrom('burst', 'trickle'),
   });
 
-function cases(triggers: fc.Arbitrary<number>, traffic: Omit<Traffic, 'sharesKeys'>) {
+function cases(
+  triggers: fc.Arbitrary<number>,
+  traffic: Omit<Traffic, 'sharesKeys'>,
+  sharingWeight = 1,
+) {
   const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
   const events = (sharesKeys: boolean) => fc.array(eventsOf({ ...traffic, sharesKeys }), length);
   return fc.record({
     setup: setups(triggers),
-    events: fc.oneof(events(false), events(true)),
+    events: fc.oneof(events(false), weighted(sharingWeight, events(true))),
     ends: fc.array(runEnds, { maxLength: 4 }),
   });
 }
@@ -109,10 +113,15 @@ const SOME = fc.constantFrom(1, 2, 2, 3);
 test.each([
   [
     'without faults',
-    35,
+    25,
     cases(fc.constantFrom(1, 1, 1, 2), { hasFaults: false, losesData: false }),
   ],
-  ['while processes and connections fail', 50, cases(SOME, { hasFaults: true, losesData: false })],
+  [
+    'while the only trigger and its connections fail',
+    25,
+    cases(fc.constant(1), { hasFaults: true, losesData: false }, 4),
+  ],
+  ['while processes and connections fail', 35, cases(SOME, { hasFaults: true, losesData: false })],
   ['while Redis also loses its data', 15, cases(SOME, { hasFaults: true, losesData: true })],
 ])(
   `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${SEED})`,

@@ -109,12 +109,18 @@ export class AmqpChannel {
     return false;
   }
 
-  /** Closes the channel and requeues its unacked messages at the front of their queues. */
+  /**
+   * Closes the channel and requeues its unacked messages at the front of their queues. RabbitMQ returns them consumer by
+   * consumer, and each `basic.get` is a consumer of its own. Here the newest consumer comes first, as the worst case.
+   */
   end(): void {
     if (!this.isOpen) return;
     this.isOpen = false;
     this.consumers.clear();
-    for (const { message, queue } of [...this.unacked.values()].reverse()) {
+    const consumerOf = ([tag, { consumerTag }]: [number, Unacked]) =>
+      Number(consumerTag?.split('-')[1] ?? tag);
+    const returned = [...this.unacked].sort((one, other) => consumerOf(other) - consumerOf(one));
+    for (const [, { message, queue }] of returned.reverse()) {
       this.broker.queue(queue).unshift({ ...message, redelivered: true });
     }
     this.unacked.clear();

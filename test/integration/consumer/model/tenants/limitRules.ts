@@ -24,6 +24,9 @@ const HOLD_MS = 4 * MINUTE_MS;
 const MIN_RUN_MS = 4 * MINUTE_MS;
 const MAX_CONSUMERS = 4;
 
+const hasPriorityOf = (one: TenantTask, other: TenantTask) =>
+  !one.plan.isUrgent === !other.plan.isUrgent;
+
 /**
  * How long injected faults have delayed a trigger. `ms` is the running total. `whenTaken` records the total at the
  * moment each task was delivered.
@@ -41,8 +44,10 @@ interface Lag {
  *    from Redis.
  * 2. A trigger holds a bounded number of messages and consumers. Without faults, it runs at most `prefetch` tasks.
  * 3. With one trigger and no faults, a tenant's tasks of equal priority start in order. A task may lose its place when
- *    it is requeued. Tasks that share a key are ordered only relative to each other.
- * 4. Soon after a pause, a trigger holds only the deliveries of tasks that have already started.
+ *    it is requeued.
+ * 4. With one trigger, the tasks of a key with equal priority run in order, whatever their tenants are and whatever
+ *    fails, unless Redis loses its data.
+ * 5. Soon after a pause, a trigger holds only the deliveries of tasks that have already started.
  */
 export class LimitRules {
   private readonly lags = new Map<Trigger, Lag>();
@@ -103,7 +108,8 @@ export class LimitRules {
     // free its slot while the task's execution is still running.
     const here = inTime.filter((one) => one.trigger === trigger);
     if (isCalm) this.atMost(setup.prefetch, 'run in one trigger', here);
-    if (isCalm && setup.triggers === 1) this.checkOrder(task);
+    if (isCalm && setup.triggers === 1 && task.hasOwnKey) this.checkTenantOrder(task);
+    if (setup.triggers === 1 && !this.simulation.hasLostData) this.checkKeyOrder(task);
     const { tenant } = task.plan;
     if (tenant === undefined || !this.hasPermit(execution)) return;
     const isOwn = (one: Execution) => one.task.plan.tenant === tenant;
@@ -150,9 +156,8 @@ export class LimitRules {
         // With Fair Queues, ignore messages from the main queue. The trigger holds them only while it forwards them to
         // a fair queue.
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
-        // Ignore messages that were redelivered from lane queues (`<queue>.lane.<n>`). Redeliveries can arrive out of
-        // order, so the trigger deliberately fetches them without a limit.
-        .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
+        // Ignore redelivered messages. They can arrive out of order, so the trigger deliberately fetches them all.
+        .filter(({ message }) => !message.redelivered);
       const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
       // Find the overflow queue messages that may be waiting for another task with the same idempotency key. Such a
       // message either uses a shared key, or duplicates a task that the trigger already holds.
@@ -182,17 +187,36 @@ export class LimitRules {
     this.simulation.violate(`a trigger holds more than ${bound} messages: ${names}`);
   }
 
-  private checkOrder(task: TenantTask): void {
+  private checkTenantOrder(task: TenantTask): void {
+    const { tenant } = task.plan;
+    if (tenant === undefined || task.wasDeferred) return;
+    this.checkOrder(task, (one) => one.hasOwnKey && one.plan.tenant === tenant && !one.wasDeferred);
+  }
+
+  private checkKeyOrder(task: TenantTask): void {
+    const { tasks, broker } = this.simulation;
+    // A task that crashes too often is dead-lettered without a start. Its replay is a new send.
+    const isUpdate = (one: TenantTask) =>
+      one.key === task.key &&
+      !one.wasReplayed &&
+      !broker.deadLetters.some((dead) => nameIn(dead) === one.name);
+    if (!isUpdate(task)) return;
+    this.checkOrder(task, isUpdate);
+    const later = tasks
+      .slice(tasks.indexOf(task) + 1)
+      .find(
+        (one) =>
+          isUpdate(one) && hasPriorityOf(one, task) && this.simulation.executionsOf(one).length > 0,
+      );
+    if (later) this.simulation.violate(`${task.name} ran after ${later.name}`);
+  }
+
+  private checkOrder(task: TenantTask, isPeer: (one: TenantTask) => boolean): void {
     const { tasks } = this.simulation;
-    const { tenant, sharedKey, isUrgent = false } = task.plan;
-    if (task.wasDeferred || this.simulation.executionsOf(task).length > 1) return;
-    // Tasks without a tenant are ordered only if they share a key.
-    if (tenant === undefined && sharedKey === undefined) return;
+    if (this.simulation.executionsOf(task).length > 1) return;
     const overtaken = tasks
       .slice(0, tasks.indexOf(task))
-      .filter(({ plan }) => plan.tenant === tenant && (plan.isUrgent ?? false) === isUrgent)
-      .filter(({ plan }) => plan.sharedKey === sharedKey)
-      .filter((one) => !one.wasDeferred && !one.isCanceled)
+      .filter((one) => isPeer(one) && hasPriorityOf(one, task) && !one.isCanceled)
       .filter((one) => this.simulation.executionsOf(one).length === 0);
     if (overtaken.length === 0) return;
     const names = overtaken.map(({ name }) => name).join(', ');

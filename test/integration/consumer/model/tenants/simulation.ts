@@ -336,6 +336,7 @@ export class TenantSimulation {
   }
 
   replay(deadLetter: Message): void {
+    this.named(nameIn(deadLetter)).wasReplayed = true;
     this.callbacks.replayed(this.named(nameIn(deadLetter)), deadLetter.headers[HEADER.callbacks]);
     this.broker.publish(signed(this.broker.takeForReplay(deadLetter)));
   }

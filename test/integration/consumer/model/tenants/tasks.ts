@@ -28,6 +28,7 @@ export class TenantTask {
   /** The task that Hand Off created to continue this task. */
   successor: TenantTask | undefined;
   isCanceled = false;
+  wasReplayed = false;
   /** Whether the task lost its place in line, because the consumer moved it to a delay queue to make room. */
   wasDeferred = false;
 

@@ -102,6 +102,7 @@ export class Trigger extends SimulatedProcess {
         },
       },
       hasTaskLane: false,
+      transitMs: 0,
       onCanceled: () => undefined,
     };
     return await openSession(model, options, this.stopping.signal);

@@ -1,4 +1,4 @@
-import { Deferrals } from '../../../../src/consumer/admission/scheduler/deferrals';
+import { Deferrals } from '../../../../../src/consumer/admission/scheduler/deferrals';
 
 const HOUR_MS = 3_600_000;
 const LONGEST = 0.999;

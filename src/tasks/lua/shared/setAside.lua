@@ -1,0 +1,15 @@
+-- The set of a key's unstarted tasks that a trigger has republished (see setAside.ts). A member is
+-- `<rank> <due time> <lane>`. All scores are 0, so the members are sorted by rank.
+
+-- Returns `Keys.setAside` for the Redis key of a task.
+local function aside_of(key)
+  local tag_end = string.find(key, '}:task:', 1, true)
+  return string.sub(key, 1, tag_end) .. ':aside' .. string.sub(key, tag_end + 6)
+end
+
+-- Returns the due time and the lane of a member.
+local function whereabouts(member) return string.match(member, '^%S+ (%d+) (.*)') end
+
+local function earlier_than(set, rank, count) return redis.call('ZRANGEBYLEX', set, '-', '(' .. rank, 'LIMIT', 0, count) end
+
+local function remove_rank(set, rank) return redis.call('ZREMRANGEBYLEX', set, '[' .. rank .. ' ', '(' .. rank .. '!') end

@@ -1,0 +1,210 @@
+import { HEADER } from '../../../src/domain/names';
+import { withRedis, withRedisOf } from '../../../src/redis/client';
+import { dispatchAll } from '../../support/dispatchAll';
+import { failure } from '../../support/failingRuns';
+import { until } from '../../support/until';
+import { settingsOf, type TriggerOptions, worldForEachTest } from '../../support/world';
+import { backlogsOf, GatedHost, named, requeuesOf } from './backlogs';
+import { startKillableProcess } from './crashes/killableProcess';
+
+/* With one trigger, the updates of a key run in the order in which they were sent. */
+
+jest.setTimeout(90_000);
+const world = worldForEachTest();
+const { tasks, updates, inLane, declare } = backlogsOf(world);
+
+const HOUR_MS = 3_600_000;
+const FOR_KEY = { waitsFor: 'key' } as const;
+const USUAL = { prefetch: 5, queueId: 'q', drainMs: 0 };
+const EXISTING = { topology: { queue: 'work', mode: 'use_existing' } } as const;
+
+async function start(options: TriggerOptions = {}, host = new GatedHost()) {
+  return { ...(await world.consume({ ...USUAL, ...options }, host)), host };
+}
+
+const bodyOf = (name: string) => ({ task_id: 'k', intent: 'x', data: { name } });
+const overAmqp = (properties: (at: number) => object) => (names: string[]) =>
+  Promise.all(names.map((name, at) => world.plain.publish('work', bodyOf(name), properties(at))));
+const ordered = (order: (at: number) => unknown) =>
+  overAmqp((at) => ({ messageId: `m${at}`, headers: { 'x-send-order': order(at) } }));
+const dispatched = (hasRedis: boolean) => (names: string[]) => {
+  const to = { kind: 'queue', queue: 'work' } as const;
+  const requests = names.map(
+    (name) => ({ to, intent: 'x', taskId: 'k', deduplicateBy: 'task_id', data: { name } }) as const,
+  );
+  return dispatchAll(world.broker, requests, hasRedis ? withRedisOf(world.redis) : undefined);
+};
+const SENDERS = {
+  'plain AMQP': overAmqp(() => ({})),
+  'AMQP with timestamps': overAmqp((at) => ({
+    messageId: `m${at}`,
+    timestamp: Math.floor(Date.now() / 1000),
+  })),
+  'AMQP with a counter': ordered((at) => at),
+  Dispatch: dispatched(true),
+  'Dispatch without Redis': dispatched(false),
+};
+type Sender = keyof typeof SENDERS;
+
+const asideKeys = async () => (await world.keys.keys()).filter((key) => key.includes(':aside:'));
+
+/** Takes the ready messages of a queue, and returns them in reverse order, as redeliveries. */
+async function reverse(queue: string, count: number): Promise<void> {
+  const { channel } = world.plain;
+  await world.plain.waitForDepth(queue, count);
+  const taken = [];
+  while (taken.length < count) taken.unshift(await channel.get(queue));
+  for (const [at, message] of taken.entries()) {
+    if (message) channel.nack(message);
+    await world.plain.waitForDepth(queue, at + 1);
+  }
+}
+
+describe('updates keep their order when RabbitMQ returns them in reverse', () => {
+  test.each<Sender>(['plain AMQP', 'AMQP with timestamps', 'Dispatch'])(
+    'after a clean restart (%s)',
+    async (sender) => {
+      const first = await start();
+      await SENDERS[sender](named('k', 20));
+      await first.holds(19, FOR_KEY);
+      await first.close();
+      first.host.release();
+      await reverse('work', 20);
+      const { host } = await start({}, new GatedHost().release());
+      expect(await host.ran('k', 19)).toEqual(named('k', 19, 1));
+    },
+  );
+
+  test.each<[Sender, TriggerOptions]>([
+    ['Dispatch', {}],
+    ['Dispatch', { lanes: 2 }],
+    ['Dispatch', { conversation: { from: 'data.chat' } }],
+    ['Dispatch', EXISTING],
+    ['Dispatch without Redis', { prefetch: 1 }],
+    ['AMQP with a counter', {}],
+  ])('after a crash before any of them reached Redis (%s, %j)', async (sender, options) => {
+    await declare();
+    await SENDERS[sender](named('k', 20));
+    await reverse('work', 20);
+    const { host } = await start(options, new GatedHost().release());
+    expect(await host.ran('k', 20)).toEqual(named('k', 20));
+  });
+});
+
+test('updates in the trigger, in a spill lane and on the wire keep their order when the process is killed', async () => {
+  const killable = startKillableProcess();
+  const options = { ...USUAL, leaseMs: 1000 };
+  const settings = settingsOf({ topology: { queue: 'work' }, ...options });
+  await killable.start({
+    id: 'killed',
+    hangs: true,
+    settings,
+    broker: world.broker,
+    redis: world.redis,
+  });
+  await SENDERS.Dispatch(named('k', 100));
+  await inLane(0, 98);
+  killable.freeze();
+  await SENDERS.Dispatch(named('k', 50, 100));
+  await killable.kill();
+  const { host } = await start(options, new GatedHost().release());
+  expect(await host.ran('k', 150)).toEqual(named('k', 150));
+  expect(await asideKeys()).toEqual([]);
+});
+
+test('updates that a crash has doubled in their spill lane run once', async () => {
+  const { host, settled } = await start();
+  await SENDERS.Dispatch(named('k', 150));
+  await inLane(0, 148);
+  const { channel } = world.plain;
+  const moved = [];
+  while (moved.length < 148) moved.push(await channel.get('work.lane.0', { noAck: true }));
+  for (const one of [...moved, ...moved])
+    if (one) channel.sendToQueue('work.lane.0', one.content, one.properties);
+  await inLane(0, 296);
+  host.release();
+  await settled(298);
+  expect(host.order).toEqual(named('k', 150));
+});
+
+test('an update that was held for too long keeps its place behind a long queue, even across a restart', async () => {
+  const first = await start({ prefetch: 2, holdMs: 400 });
+  await updates('k', 2);
+  await first.holds(1, FOR_KEY);
+  await tasks('other', 20);
+  await updates('k', 1, { from: 2 });
+  await until('the requeue', async () => requeuesOf(first) >= 1);
+  await first.close();
+  first.host.release();
+  const { host } = await start({}, new GatedHost().release());
+  expect(await host.ran('k', 2)).toEqual(['k/1', 'k/2']);
+});
+
+test('an update does not overtake a retry that is only late because the queue is long', async () => {
+  const { host, settled, holds } = await start({ retry: { baseMs: HOUR_MS, capMs: HOUR_MS } });
+  await updates('k', 1);
+  await host.started(1);
+  host.runs[0]?.end(failure());
+  await settled(1);
+  const [record = ''] = await world.keys.tasks();
+  await world.keys.client.hset(record, 'retry_at', Date.now() - HOUR_MS);
+  const sentAt = new Date(Date.now() - 2 * HOUR_MS).toISOString();
+  await world.publishSigned('work', bodyOf('k/1'), { [HEADER.firstSeen]: sentAt }, 'k/1');
+  await holds(1, FOR_KEY);
+  expect(host.order).toEqual(['k/0']);
+});
+
+test('updates keep their order if the first waits in the spill lane of a tenant and the second has no tenant', async () => {
+  const { host, holds } = await start({ tenantAtOnce: 1 });
+  await tasks('t', 50);
+  await updates('k', 1, { tenant: 't' });
+  await inLane(0, 49);
+  await updates('k', 1, { from: 1 });
+  await holds(1, FOR_KEY);
+  expect(await host.release().ran('k', 2)).toEqual(['k/0', 'k/1']);
+});
+
+test('updates from senders with and without order numbers keep the order of the queue', async () => {
+  await declare();
+  const senders = [
+    'Dispatch',
+    'AMQP with timestamps',
+    'Dispatch',
+    'plain AMQP',
+    'Dispatch',
+    'Dispatch',
+  ] as const;
+  for (const [at, sender] of senders.entries()) await SENDERS[sender]([`k/${at}`]);
+  const { host, holds } = await start();
+  await holds(5, FOR_KEY);
+  expect(await host.release().ran('k', 6)).toEqual(named('k', 6));
+});
+
+test('a key does not wait for updates that were purged from their spill lane', async () => {
+  const { host } = await start();
+  await updates('k', 50);
+  await inLane(0, 48);
+  await world.plain.channel.purgeQueue('work.lane.0');
+  await updates('k', 1, { from: 50 });
+  expect(await host.release().ran('k', 3)).toEqual(['k/0', 'k/1', 'k/50']);
+  expect(await asideKeys()).toEqual([]);
+});
+
+test('a key does not wait for an update that should have returned from the delay queues long ago', async () => {
+  const { host } = await start({}, new GatedHost().release());
+  const lost = `${'0'.repeat(15)}:${'0'.repeat(20)} ${Date.now() - HOUR_MS} `;
+  await withRedis(world.redis, ({ client, keys }) => client.zadd(keys.setAside('q', 'k'), 0, lost));
+  await SENDERS.Dispatch(['k/1']);
+  expect(await host.ran('k', 1)).toEqual(['k/1']);
+  expect(await asideKeys()).toEqual([]);
+});
+
+test('a message whose order number is not a number is dead-lettered with the remedy', async () => {
+  await start();
+  await ordered(() => 'first')(['k/0']);
+  const [deadLetter] = await world.plain.take('work.dead', 1);
+  expect(deadLetter?.headers[HEADER.reason]).toBe('invalid_header');
+  expect(deadLetter?.headers[HEADER.failure]).toMatch(
+    /x-send-order must be a number.*send the Unix time/,
+  );
+});
