@@ -2,11 +2,11 @@
  * Builds the backup copy that is saved when a dead letter is discarded. `body` and `headers` are for display: they are
  * decoded, and callback URLs are masked. `original` holds the raw message, from which the task can be sent again.
  */
+import { isDeep } from '../core/depth';
 import type { Json, JsonObject } from '../core/json';
 import { escapeControls } from '../core/text';
 import type { Delivery, MessageProperties } from '../domain/message';
 import { HEADER } from '../domain/names';
-import { isDeep } from '../domain/reference';
 import { quoteLongIds } from '../messages/body';
 import { claimsIn, isClaim } from '../messages/claims';
 import { loadPayload } from '../payloads/payloads';

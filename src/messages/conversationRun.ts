@@ -1,3 +1,4 @@
+import { MAX_LEVELS } from '../core/depth';
 import { isObject, type Json, type JsonObject } from '../core/json';
 import {
   type Delivery,
@@ -7,7 +8,7 @@ import {
   readTraceparent,
 } from '../domain/message';
 import { HEADER, WIRE_VERSION } from '../domain/names';
-import { MAX_LEVELS, readHops, type Reference } from '../domain/reference';
+import { readHops, type Reference } from '../domain/reference';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
 import { claimsIn } from './claims';
