@@ -19,6 +19,7 @@ export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export { previewJson, previewMessage, previewSamples } from './consumer/testDelivery';
 export { Alarm } from './core/alarm';
+export { checkDepth, withinStack } from './core/depth';
 export {
   formatError,
   isAgentSwarmError,

@@ -2,6 +2,7 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import {
   asNumber,
+  checkDepth,
   cleanText,
   isObject,
   parseJson,
@@ -184,9 +185,9 @@ function readWeights(given: unknown, label: string): unknown {
 }
 
 function readJson(given: unknown, field: string, parse: (text: string) => unknown = JSON.parse) {
-  if (typeof given !== 'string') return given;
+  let value: unknown;
   try {
-    return parse(given);
+    value = typeof given === 'string' ? parse(given) : given;
   } catch {
     throw new ValidationError(
       field,
@@ -194,4 +195,5 @@ function readJson(given: unknown, field: string, parse: (text: string) => unknow
       'Enter a JSON object, such as {"key": "value"}.',
     );
   }
+  return checkDepth(field, value);
 }

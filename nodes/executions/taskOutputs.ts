@@ -1,6 +1,6 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
-import { claimsWithin, creatorOf, type TaskOutput } from '../../src/internal';
+import { checkDepth, claimsWithin, creatorOf, type TaskOutput } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../internals/executionRecord';
@@ -63,7 +63,7 @@ function outputOf(
   if (items.length === 0) return { kind: 'none' } as const;
   try {
     const values = items.map(({ json }) => json);
-    const text = JSON.stringify(values.length === 1 ? values[0] : values);
+    const text = JSON.stringify(checkDepth('Result', values.length === 1 ? values[0] : values));
     // If the output contains another task's delivery token, n8n has linked the output item to the wrong task. This
     // happens when a node reorders items without setting `pairedItem`, because n8n then links items by position.
     if (deliveries.some((one) => one !== own && text.includes(one))) return notPaired;

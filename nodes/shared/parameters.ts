@@ -6,6 +6,7 @@ import type {
 } from 'n8n-workflow';
 
 import {
+  checkDepth,
   durationReader,
   messageOf,
   ownValueAt,
@@ -238,10 +239,10 @@ export class Parameters {
   /**
    * Reads a JSON field, which holds either a JSON string or an object returned by an expression.
    *
-   * @throws ValidationError if the string is not valid JSON
+   * @throws ValidationError if the string is not valid JSON, or the value is nested too deeply
    */
   json(path: string, label: string): Read<unknown> {
-    return this.field(path, label, (value) => {
+    const parse = (value: Filled): unknown => {
       if (typeof value !== 'string') return value;
       if (value.trim() === '') return undefined;
       const text = FENCED.exec(value)?.[1] ?? value;
@@ -258,7 +259,8 @@ export class Parameters {
             : 'Correct the JSON. An expression may return the object itself, as in {{ $json.document }}.',
         );
       }
-    });
+    };
+    return this.field(path, label, (value) => checkDepth(label, parse(value)));
   }
 
   /** Reads a value without converting it. */

@@ -2,6 +2,7 @@ import { stat } from 'node:fs/promises';
 
 import type { Command } from 'commander';
 
+import { checkDepth } from '../core/depth';
 import { ValidationError } from '../core/errors';
 import { currentTime, DAY_MS } from '../core/time';
 import { invalidValue } from '../core/values/text';
@@ -143,7 +144,7 @@ async function readList(file: string): Promise<ListFile> {
   const { size, mtime } = await stat(file).catch(unreadable);
   if (size > MAX_BYTES) throw new ValidationError(file, 'is too large for a price list', hint);
   const json = await readTextFile(file, file);
-  const providers = parsePriceList(json, file);
+  const providers = checkDepth(file, parsePriceList(json, file));
   // Parse the bundled list too, so that both lists have the same fields when they are compared.
   const bundled = parsePriceList(JSON.stringify(await bundledProviders()), 'The bundled list');
   const { changes, warnings } = reviewPriceList(providers, bundled, file);

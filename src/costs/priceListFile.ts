@@ -1,5 +1,6 @@
 import { z } from 'zod/v4';
 
+import { withinStack } from '../core/depth';
 import { ValidationError } from '../core/errors';
 import { type Fields, fieldsIn, listIn } from '../core/fields';
 import { jsonIn } from '../core/json';
@@ -92,7 +93,7 @@ export function parsePriceList(json: string, source: string): ListedProvider[] {
       : undefined;
     throw invalidList(source, 'is not a list of providers', hint);
   }
-  const parsed = z.array(provider).safeParse(data);
+  const parsed = withinStack(source, () => z.array(provider).safeParse(data));
   if (!parsed.success) throw invalidAt(data, deepestPath(parsed.error.issues), source);
   if (parsed.data.every(({ models }) => models.length === 0)) {
     throw invalidList(source, 'has no models');

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod/v4';
 
+import { isStackOverflow, tooDeep } from '../core/depth';
 import { messageOf, ValidationError } from '../core/errors';
 import { MAX_TEXT, TRACEPARENT } from '../domain/message';
 import { HEADER } from '../domain/names';
@@ -296,6 +297,7 @@ export function fingerprintRequest(identity: Identity): string {
   try {
     return fingerprint(identity);
   } catch (error) {
+    if (isStackOverflow(error)) throw tooDeep('Data');
     throw new ValidationError(
       'Data',
       `is not JSON: ${messageOf(error)}`,

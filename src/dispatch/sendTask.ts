@@ -1,4 +1,5 @@
 import type { Allowlists } from '../callbacks/allowlist';
+import { checkDepth, messageFieldError } from '../core/depth';
 import { RejectedError, ValidationError, wasNotSent } from '../core/errors';
 import { MAX_REFERENCE_BYTES } from '../domain/names';
 import { type DispatchSettings, messageSchema } from '../domain/settings';
@@ -39,10 +40,15 @@ export function prepare(
   hasRedis = true,
 ): Prepared {
   const valid = dataSchema ? withValidData(read, dataSchema) : read;
+  const unreadable = messageFieldError('Data', valid.reference.data);
+  if (unreadable) checkDepth('Data', valid.reference.data);
   const fingerprint = fingerprintRequest(valid.reference);
   const reference = withCleanNames(valid.reference);
   const request = reference === valid.reference ? valid : { ...valid, reference };
-  return { request, fingerprint, ...encodeBody(reference, offloadAboveBytes, hasRedis) };
+  const encoded = encodeBody(reference, offloadAboveBytes, hasRedis);
+  // Data that is stored in Redis need not be part of the message: see `offloadData`.
+  if (unreadable && !encoded.offload) throw unreadable;
+  return { request, fingerprint, ...encoded };
 }
 
 /** Validates and cleans a request's data with its schema. The fingerprint is computed from the cleaned data. */
@@ -98,8 +104,8 @@ export function encodeWithoutData(reference: Reference, claim: string): Buffer {
 
 /**
  * Stores a task's data in Redis, and returns the payload reference (claim) and the message body. The body normally
- * keeps the data too, because Redis may lose it. The claim replaces the data only if the body would exceed a trigger's
- * size limit.
+ * keeps the data too, because Redis may lose it. The claim replaces the data only if a trigger would reject the body
+ * for its size or structure.
  */
 async function offloadData(
   { request, body }: Prepared,
@@ -109,7 +115,8 @@ async function offloadData(
   const { reference } = request;
   const value = reference.data as JsonObject;
   const { claim } = await storePayload(redis, { kind: 'json', value }, settings.payload);
-  const isReadable = body.length <= (await maxMessageBytes(redis, request));
+  const isReadable =
+    !messageFieldError('Data', value) && body.length <= (await maxMessageBytes(redis, request));
   return { body: isReadable ? body : encodeWithoutData(reference, claim), claim };
 }
 

@@ -92,7 +92,7 @@ const outcomeSchema = z.discriminatedUnion('kind', [
    */
   z.object({
     kind: z.literal('complete'),
-    result: z.json().optional(),
+    result: z.custom<Json>().optional(),
     claims: z.array(z.string()).optional(),
   }),
   /** Treated like a run that failed with this error. */

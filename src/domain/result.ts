@@ -33,7 +33,8 @@ const OMISSIONS = {
     'Redis had too little free memory for the result. Raise maxmemory, or return less data.',
   not_paired:
     'The execution had several tasks, and the paired items of its last node do not show which output belongs to this one. Keep the item pairing, or set Batch Size to 1.',
-  not_json: 'The result cannot be converted to JSON. Return data without circular references.',
+  not_json:
+    'The result cannot be converted to JSON. Return data without circular references or very deep nesting.',
   not_reported:
     'n8n did not report the output of the last node. After a Wait node, save successful executions or end the workflow with Task: Complete.',
   binary_data:

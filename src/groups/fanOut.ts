@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import { messageFieldError } from '../core/depth';
 import { RejectedError, ValidationError } from '../core/errors';
 import { startLineage } from '../costs/swarms';
 import {
@@ -333,6 +334,8 @@ function checkJoin({ intent, data, tenant, priority }: JoinSpec): void {
     if (!(error instanceof ValidationError)) throw error;
     throw new ValidationError('The join task', `is not valid: ${error.message}`, error.hint);
   }
+  const unreadable = messageFieldError('Join Data', data);
+  if (unreadable) throw unreadable;
   const bytes = Buffer.byteLength(JSON.stringify(data ?? {}));
   if (bytes <= MAX_JOIN_DATA_BYTES) return;
   throw new ValidationError(

@@ -1,3 +1,4 @@
+import { messageFieldError, withinStack } from '../core/depth';
 import { ValidationError } from '../core/errors';
 import { MAX_BODY_BYTES } from '../domain/names';
 import { messageSchema, type MessageSettings } from '../domain/settings';
@@ -20,9 +21,16 @@ export function patchBody(
   reading: MessageSettings = messageSchema.parse({}),
 ): Buffer {
   const text = readText(delivery, MAX_BODY_BYTES) ?? '';
-  const edited = rewriteBody(text, (body) => mergeInto(body, edit));
-  const result = readReference(parseBody(edited));
-  if (!result.success && !isForeign(delivery.headers, reading)) {
+  const edited = withinStack('Edit', () => rewriteBody(text, (body) => mergeInto(body, edit)));
+  const json = parseBody(edited) as JsonObject;
+  const isData = isForeign(delivery.headers, reading);
+  const unreadable = messageFieldError('Edit', isData ? json : json.data);
+  if (unreadable) {
+    const { problem, hint } = unreadable;
+    throw new ValidationError('Edit', `results in data that ${problem}`, hint);
+  }
+  const result = readReference(json);
+  if (!result.success && !isData) {
     const { field, problem } = firstProblem(result.error);
     throw new ValidationError(
       'Edit',

@@ -1,3 +1,4 @@
+import { checkDepth, isDeep, STACK_LEVELS } from '../core/depth';
 import { messageOf, RejectedError, UnavailableError, ValidationError } from '../core/errors';
 import { type PayloadOptions, payloadSchema } from '../domain/settings';
 import { readSettings } from '../core/validation';
@@ -191,6 +192,7 @@ function keyOf(redis: RedisClient, claim: string): string {
 }
 
 function stringify(value: Json): string {
+  checkDepth('Payload', value);
   let problem = 'is not JSON';
   try {
     // `JSON.stringify` returns undefined for a function or undefined, which n8n expressions can produce despite the
@@ -203,10 +205,11 @@ function stringify(value: Json): string {
   throw new ValidationError('Payload', problem, 'Use an object, array, string, number or boolean.');
 }
 
-/** Parses a JSON payload. Throws on malformed JSON, except that a malformed file yields undefined. */
+/** Parses a JSON payload. Throws on malformed JSON, except that a malformed or too deep file yields undefined. */
 function parse(content: Buffer, claim: string, isFile: boolean): Payload | undefined {
   try {
-    return { kind: 'json', value: JSON.parse(content.toString('utf8')) as Json };
+    const value = JSON.parse(content.toString('utf8')) as Json;
+    return isFile && isDeep(value, STACK_LEVELS) ? undefined : { kind: 'json', value };
   } catch (error) {
     if (isFile) return undefined;
     throw new RejectedError(

@@ -4,6 +4,7 @@ import { z } from 'zod/v4';
 import { type Allowlists, hasAllowlist } from '../callbacks/allowlist';
 import { readCallbackUrl, recipientOf } from '../callbacks/urls';
 import { checkData } from '../domain/dataSchema';
+import { messageFieldError } from '../core/depth';
 import { ValidationError } from '../core/errors';
 import { MAX_TEXT } from '../domain/message';
 import { dispatchSchema } from '../domain/settings';
@@ -66,7 +67,8 @@ export function readTask(given: Json, options: TaskOptions): PreparedTask {
   const read = readReference(key === undefined ? task : { ...task, idempotency_key: key });
   if (!read.success) {
     const { field, problem } = firstProblem(read.error);
-    throw new ValidationError(field, problem, SEE_OPENAPI);
+    const [unreadable] = Object.entries(task).flatMap((entry) => messageFieldError(...entry) ?? []);
+    throw unreadable ?? new ValidationError(field, problem, SEE_OPENAPI);
   }
   const reference = read.data;
   for (const field of ['intent', 'group_id'] as const) {

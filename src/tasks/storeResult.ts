@@ -1,3 +1,4 @@
+import { checkDepth } from '../core/depth';
 import type { Json } from '../core/json';
 import { DAY_MS, HOUR_MS } from '../core/time';
 import {
@@ -50,7 +51,7 @@ export async function prepareResult(
   { ignoresMemory, hasFiles }: PrepareOptions,
 ): Promise<PreparedResult> {
   if (result === undefined) return { kind: 'prepared', stored: {} };
-  const bytes = Buffer.byteLength(JSON.stringify(result));
+  const bytes = Buffer.byteLength(JSON.stringify(checkDepth('Result', result)));
   if (bytes > MAX_PAYLOAD_BYTES) return { kind: 'too_large', bytes };
   const isInline = bytes <= MAX_INLINE_BYTES;
   const isExempt = bytes <= SMALL_RESULT_BYTES || (isInline && ignoresMemory);

@@ -1,5 +1,6 @@
 import type { INodeParameters } from 'n8n-workflow';
 
+import { deepText } from '../support/deepJson';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import { ACTION, type SwarmWorld } from '../support/swarmWorld';
@@ -187,4 +188,20 @@ test('a task keeps its tenant when it is handed off to a queue that reads the te
   await plain.publish('triage', { task_id: 'refund', intent: 'refund', tenant: 'acme' });
   await witness.waitFor(({ counts }) => counts().has('billed'), 60_000);
   expect(JSON.parse(witness.bodies('billed')[0] ?? '')).toEqual(['acme']);
+});
+
+test('Dispatch sends data of 99 levels, and rejects data that is nested more deeply', async () => {
+  const { n8n, credentials, witness, plain } = world;
+  await plain.declare('deep');
+  const parameters = { resource: 'task', operation: 'dispatch', queue: 'deep' };
+  const nodes = [
+    nodesOf(credentials, witness.url).webhook('deep'),
+    action('Fits', { ...parameters, data: deepText(99) }),
+    action('Deep', { ...parameters, data: deepText(100) }),
+  ];
+  const workflow = await publish(n8n, draft('deep', nodes, inTurn('Webhook', 'Fits', 'Deep')));
+  await fetch(`${n8n.url}/webhook/deep`, { method: 'POST' });
+  const [failed] = await n8n.api.recorded(1, { workflowId: workflow.id, status: 'error' }, 60_000);
+  expect(failed?.data?.resultData.error?.message).toContain('Data is nested too deeply');
+  expect(await plain.drain('deep')).toHaveLength(1);
 });

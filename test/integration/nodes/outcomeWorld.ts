@@ -44,9 +44,11 @@ export interface OutcomeWorld extends World {
 /** The output of Agent Swarm Trigger in a test execution. */
 export const TEST_ITEM = { json: { swarm: { delivery: TEST_TOKEN } } };
 
-export async function startOutcomeWorld(): Promise<OutcomeWorld> {
+export async function startOutcomeWorld({ hasBroker = false } = {}): Promise<OutcomeWorld> {
   const world = await newWorld();
-  const n8n = await startEngineProcess(credentialForms(redisForm(world.redis)));
+  const hosts = world.broker.hosts.map(({ host, port }) => `${host}:${port}`).join(', ');
+  const broker = hasBroker ? { hosts, vhost: world.broker.vhost } : undefined;
+  const n8n = await startEngineProcess(credentialForms(redisForm(world.redis), broker));
   let queues = 0;
   return {
     ...world,

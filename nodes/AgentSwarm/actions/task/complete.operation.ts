@@ -1,6 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
+  checkDepth,
   claimsWithin,
   fittingResult,
   type Json,
@@ -47,6 +48,7 @@ export const completeOperation = outcomeOperation({
     const watchFile = fileWatcher(context, 'Result');
     const json = parameters.json('result', 'Result');
     const text = parameters.text('result', 'Result');
+    const raw = parameters.value('result', 'Result');
     const schemaOf = parameters.json('options.resultSchema', options.resultSchema.displayName);
     const behaviour = behaviourOf(context.getNode());
     const omitsResult = behaviour.omitsUnstorableResult;
@@ -58,13 +60,16 @@ export const completeOperation = outcomeOperation({
       try {
         return json(index);
       } catch {
+        // An object fails only for its depth. The caller decides whether that omits the result or is an error.
+        const value = raw(index);
+        if (typeof value === 'object') return value;
         // LLM output is often plain text rather than JSON.
         return text(index);
       }
     };
     const readFitting = (index: number, delivery: string, given: unknown) => {
       const schema = readSchema(context, options.resultSchema.displayName, given);
-      const result = unlessEmpty(clean(readGiven(index), delivery));
+      const result = unlessEmpty(clean(checkDepth('Result', readGiven(index)), delivery));
       const isText = typeof result !== 'object' && result !== undefined;
       return fittingResult(isText ? [result, clean(text(index), delivery)] : [result], schema);
     };
@@ -84,7 +89,7 @@ export const completeOperation = outcomeOperation({
       if (schema === undefined) {
         const given = readGiven(index);
         if (omitsResult && !isJson(given)) return { kind: 'complete', isNotJson: true };
-        result = unlessEmpty(clean(given, delivery));
+        result = unlessEmpty(clean(checkDepth('Result', given), delivery));
       } else {
         try {
           result = readFitting(index, delivery, schema);
@@ -110,7 +115,7 @@ export const completeOperation = outcomeOperation({
 /** Whether a result is absent, or can be converted to JSON. */
 function isJson(value: unknown): boolean {
   try {
-    return value === undefined || JSON.stringify(value) !== undefined;
+    return value === undefined || JSON.stringify(checkDepth('Result', value)) !== undefined;
   } catch {
     return false;
   }

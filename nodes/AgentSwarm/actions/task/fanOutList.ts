@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 
 import {
   asNumber,
+  checkDepth,
   type ChildRequest,
   isBlank,
   isObject,
@@ -10,6 +11,7 @@ import {
   type JsonObject,
   textIn,
   ValidationError,
+  withinStack,
 } from '../../../../src/internal';
 import { deliveryOf } from '../../../executions/deliveryFinder';
 import { isTool } from '../../../internals/execution';
@@ -104,8 +106,8 @@ export function childrenOfList(
   allowed: ListPermissions,
   { withText = false, notify = () => undefined }: ListReading = {},
 ): ChildRequest[] {
-  return entriesOf(given, notify).map((written, at) => {
-    const entry = decoded(written, withText, notify);
+  const childOf = (written: unknown, at: number): ChildRequest => {
+    const entry = checkDepth(LABEL, decoded(written, withText, notify));
     if (isObject(entry)) {
       const filled = withText || !hasOwnFields(entry) ? withoutBlanks(entry) : entry;
       return childOfObject(filled, at, form, allowed, notify);
@@ -117,7 +119,8 @@ export function childrenOfList(
     if (!withText) return { ...form, ref: text };
     if (text.trim() === '') throw invalidPlan(`has an empty string as entry ${at}`);
     return { ...form, ...(isValidRef(text) && { ref: text }), data: { text } };
-  });
+  };
+  return withinStack(LABEL, () => entriesOf(given, notify).map(childOf));
 }
 
 const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);

@@ -322,6 +322,13 @@ test('Test JSON is used only when Test Data is set to Custom JSON, and must be v
   );
 });
 
+test('Test JSON with 20,000 levels is rejected by name', () => {
+  const testJson = '['.repeat(20_000) + ']'.repeat(20_000);
+  expect(() => readTestJson(form({ testData: 'json', testJson }))).toThrow(
+    'Test JSON is nested too deeply',
+  );
+});
+
 /** Evaluates the subtitle that the editor shows below the trigger node. */
 function subtitleOf(queue: INodeParameters['queue']): unknown {
   const nodeTypes = {

@@ -6,6 +6,7 @@ import type {
 } from 'n8n-workflow';
 
 import { taskOutputsOf } from '../../../../nodes/executions/taskOutputs';
+import { deepObject } from '../../../support/deepJson';
 import { requestOutput } from '../../../../nodes/internals/lastOutput';
 import { writeToken } from '../../../../src/tasks/token';
 
@@ -118,6 +119,7 @@ test.each<[string, Run[], unknown]>([
     { all: [{ task_id: 'a' }], text: 'is ***', swarm: 'bees' },
   ],
   ['is omitted if it is circular', [['Code', ['Trigger'], [item(circular)]]], 'not_json'],
+  ['is omitted if it is too deep', [['Code', ['Trigger'], [item(deepObject(2001))]]], 'not_json'],
 ])(
   "when the workflow's output is used as a task's result, the result %s",
   (_title, runs, result) => {
