@@ -1,5 +1,6 @@
 import { z } from 'zod/v4';
 
+import { isDeep, isStackOverflow } from '../core/depth';
 import { formatError, messageOf, ValidationError } from '../core/errors';
 import { isObject, type Json, type JsonObject } from '../core/json';
 import { setNewest } from '../core/maps';
@@ -46,7 +47,10 @@ export function checkData(given: unknown, settings: DataSchema): CheckDataResult
       : { kind: 'invalid', problem };
   } catch (error) {
     if (!isStackOverflow(error)) throw error;
-    return { kind: 'invalid', problem: 'is nested too deeply' };
+    const problem = isDeep(given)
+      ? 'is nested too deeply'
+      : 'cannot be validated, because the schema is too large';
+    return { kind: 'invalid', problem };
   }
 }
 
@@ -99,9 +103,15 @@ function compiled(schema: JsonObject, field: string): Compiler.CompiledSchema {
     const result = cache.get(json) ?? compile(JSON.parse(json) as JsonObject);
     return setNewest(cache, json, result, MAX_CACHED);
   } catch (error) {
-    const cause = isStackOverflow(error) ? 'it is nested too deeply' : messageOf(error);
+    if (isStackOverflow(error)) {
+      // A flat schema can overflow the stack too, because Ajv nests the code for each property in that of the previous.
+      const cause = isDeep(schema) ? 'nested too deeply' : 'too large';
+      const remedy =
+        'Use fewer levels and properties. Describe similar fields with "additionalProperties".';
+      throw new ValidationError(field, `is not valid: it is ${cause}`, remedy);
+    }
     const hint = error instanceof SchemaError ? error.hint : 'Correct the JSON Schema.';
-    throw new ValidationError(field, `is not valid: ${cause}`, hint);
+    throw new ValidationError(field, `is not valid: ${messageOf(error)}`, hint);
   }
 }
 
@@ -111,5 +121,3 @@ function compile(schema: JsonObject): Compiler.CompiledSchema {
   const { compileSchema } = require('./jsonSchema/compile') as typeof Compiler;
   return compileSchema(schema);
 }
-
-const isStackOverflow = (error: unknown): boolean => messageOf(error).includes('call stack size');

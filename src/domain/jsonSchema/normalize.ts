@@ -55,10 +55,10 @@ interface Target {
    * The referenced subschemas that apply to the same value as this subschema, rather than to a field or item of it. A
    * cycle of such references would make validation loop forever.
    */
-  readonly inPlace: Set<Target>;
+  readonly inPlace: Target[];
 }
 
-/** @throws SchemaError if a reference cannot be resolved, or if a reference cycle would make validation loop forever */
+/** @throws SchemaError if a reference cannot be resolved, or if references would keep validation from ending */
 export function normalize(document: JsonObject): NormalizedSchema {
   const references = new References(document);
   const ignored = isDraft7OrOlder(document) ? AFTER_DRAFT_7 : [];
@@ -73,7 +73,7 @@ export function normalize(document: JsonObject): NormalizedSchema {
   function targetOf(located: Located, scope: DynamicScope): Target {
     const anchors = [...scope].map(([name, { path }]) => [name, path]).sort();
     const key = JSON.stringify([located.path, anchors]);
-    const target = targets.get(key) ?? { index: targets.size, located, scope, inPlace: new Set() };
+    const target = targets.get(key) ?? { index: targets.size, located, scope, inPlace: [] };
     targets.set(key, target);
     return target;
   }
@@ -96,7 +96,7 @@ export function normalize(document: JsonObject): NormalizedSchema {
         referred.push({ $ref: value });
       } else {
         const target = targetOf(references.resolve(keyword, at, scope), scope);
-        if (isInPlace) owner.inPlace.add(target);
+        if (isInPlace) owner.inPlace.push(target);
         // Do not use `MEMOIZED_REF` if the schema has `unevaluatedProperties` or `unevaluatedItems`. For those, Ajv
         // must track which fields were validated, and it cannot do so inside a custom keyword.
         const isMemoized = !tracksEvaluated && target.index <= owner.index;
@@ -116,7 +116,7 @@ export function normalize(document: JsonObject): NormalizedSchema {
     const schema = rewrite(located, scope, target, true);
     definitions.set(nameOf(target), { schema, path: located.path });
   }
-  refuseLoops(targets.values());
+  checkReferences(targets.values());
   return { definitions, sources, tracksEvaluated };
 }
 
@@ -153,19 +153,34 @@ function asDraft2020(schema: JsonObject): JsonObject {
   return result;
 }
 
-function refuseLoops(targets: Iterable<Target>): void {
-  const states = new Map<Target, 'open' | 'done'>();
-  const visit = (target: Target): void => {
-    if (states.get(target) === 'done') return;
-    if (states.get(target) === 'open') {
+/**
+ * Maximum number of references that validation may follow for one value. The number doubles with each definition that
+ * refers to the next twice, so a small schema could block the process for hours.
+ */
+const MAX_FOLLOWED = 10_000_000;
+
+function checkReferences(targets: Iterable<Target>): void {
+  const counts = new Map<Target, 'open' | number>();
+  const visit = (target: Target): number => {
+    const known = counts.get(target);
+    if (typeof known === 'number') return known;
+    if (known === 'open') {
       throw new SchemaError(
         `${showPath(target.located.path)} refers to itself in an endless loop`,
         'A recursive "$ref" must be inside "properties" or "items", so that it applies to a part of the value.',
       );
     }
-    states.set(target, 'open');
-    target.inPlace.forEach(visit);
-    states.set(target, 'done');
+    counts.set(target, 'open');
+    let count = 0;
+    for (const next of target.inPlace) count += 1 + visit(next);
+    if (count > MAX_FOLLOWED) {
+      throw new SchemaError(
+        `${showPath(target.located.path)} follows more than ${MAX_FOLLOWED} references for a single value`,
+        'Remove repeated references to the same definition from "allOf", "anyOf" and "oneOf".',
+      );
+    }
+    counts.set(target, count);
+    return count;
   };
   for (const target of targets) visit(target);
 }

@@ -141,3 +141,31 @@ test.each([
     );
   },
 );
+
+/** A schema of `count` definitions, each of which refers to the next. */
+function chain(count: number, link: (next: object) => object, last: object = { type: 'object' }) {
+  const links = Array.from({ length: count }, (_, at) => link({ $ref: `#/$defs/${at + 1}` }));
+  return { $ref: '#/$defs/0', $defs: Object.fromEntries([...links, last].entries()) };
+}
+
+test('a schema whose references double with each definition is rejected once validation would not end', () => {
+  const doubling = (count: number) => chain(count, (next) => ({ allOf: [next, next] }));
+  expect(verdict(doubling(15), {})).toBe('valid');
+  expect(() => reviewSchema('Data Schema', doubling(34), { isStrict: false })).toThrow(
+    'references for a single value',
+  );
+});
+
+test('data within the depth limit is not blamed if its schema overflows the stack', () => {
+  const schema = chain(100, (next) => ({ type: 'array', allOf: [next] }), { items: { $ref: '#' } });
+  const data = JSON.parse('['.repeat(99) + ']'.repeat(99)) as unknown;
+  expect(verdict(schema, data)).toContain('the schema is too large');
+});
+
+test('a flat schema that overflows the stack is reported as too large', () => {
+  const fields = Array.from({ length: 10_000 }, () => ({ type: 'string' }));
+  const properties = Object.fromEntries(fields.entries());
+  expect(() => reviewSchema('Data Schema', { properties }, { isStrict: false })).toThrow(
+    'Data Schema is not valid: it is too large',
+  );
+});
