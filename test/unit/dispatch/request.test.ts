@@ -112,6 +112,7 @@ describe('custom message headers', () => {
     ['contains "X-Death", which is reserved', { 'X-Death': 'x' }],
     ['contains "x-first-death-queue", which is reserved', { 'x-first-death-queue': 'x' }],
     ['contains "x-idempotency-key", which is set by Deduplicate By', { 'x-idempotency-key': 'x' }],
+    ['contains "X-Send-Order", which is set by Dispatch', { 'X-Send-Order': 1 }],
     ['contains "CC", which is reserved by RabbitMQ', { CC: 'other' }],
     ['contains "BCC", which is reserved by RabbitMQ', { BCC: 'other' }],
     ['is 17001 bytes, which exceeds the limit of 16384', { a: 'x'.repeat(17_000) }],
