@@ -167,9 +167,10 @@ export class LimitRules {
         const isCopy = names.indexOf(name) !== names.lastIndexOf(name);
         return isCopy || !this.simulation.named(name).hasOwnKey;
       });
-      // Allow 25 % extra for messages still held by cancelled AMQP consumers.
+      // Allow 25 % extra for messages still held by cancelled AMQP consumers, and the one new message by which the
+      // trigger learns that it has all returned messages.
       this.holdsAtMost(
-        Math.floor((prefetch + backlogCapacity) * 1.25),
+        Math.floor((prefetch + backlogCapacity) * 1.25) + 1,
         held.filter((one) => !spilled.includes(one)),
       );
       // A trigger may hold these messages from the overflow queues: its running tasks, one waiting task per queue, and
