@@ -22,6 +22,11 @@ interface Match {
 }
 
 interface Rule {
+  /**
+   * A quick check that lets most text skip a slow pattern. It must be true for every text that the pattern matches, or
+   * a secret stays visible.
+   */
+  readonly mayMatch?: (text: string) => boolean;
   /** Must have two capture groups: the label (such as `password=`) and the value to mask. */
   readonly pattern: RegExp;
   /** Returns true to mask the value, false to keep it, or a string to replace it. By default, every match is masked. */
@@ -87,7 +92,23 @@ function isNamedSecret({ label, value, isProse }: Match): boolean {
   return !isProse || /^(?:[-_]|pass[wp]|pwd)|key/i.test(label) || !isName(bare(value));
 }
 
-/** The rules that detect secrets. Exported so that a test can measure each pattern's running time. */
+const hasAssignment = (text: string) => text.includes(':') || text.includes('=');
+
+const SPACE = 0x20;
+
+/** Returns a check for `length` consecutive characters without a space. */
+const hasWordOf = (length: number) => (text: string) => {
+  // Search each window from its end, so that one space rules out all the characters before it.
+  for (let start = 0; start + length <= text.length;) {
+    let at = start + length - 1;
+    while (at >= start && text.charCodeAt(at) !== SPACE) at -= 1;
+    if (at < start) return true;
+    start = at + 1;
+  }
+  return false;
+};
+
+/** The rules that detect secrets. Exported so that tests can verify each rule's running time and `mayMatch`. */
 export const MASK_RULES: readonly Rule[] = [
   {
     pattern:
@@ -124,6 +145,7 @@ export const MASK_RULES: readonly Rule[] = [
   {
     pattern:
       /((?:(?<![a-z\d])(?:authorization|(?:subscription|private)[-_]?key|pass|pwd)|[-_]?(?:pass(?:word|wd|phrase)|secret(?:[-_]?(?:access[-_]?)?key)?|api[-_ ]?key|token))\\{0,16}["']?\s{0,20}[:=]\s{0,20}(?:\\{0,16}["'])?)(?!(?:Bearer|Basic|Digest|Token|ApiKey) )((?<=")[^\s",;}][^\r\n"]{5,}|[^\s"',;&}]{6,})/gi,
+    mayMatch: hasAssignment,
     decide: isNamedSecret,
   },
   // JSON Web Tokens.
@@ -152,6 +174,7 @@ export const MASK_RULES: readonly Rule[] = [
   },
   {
     pattern: /(\/?)(\b\w{32,})/g,
+    mayMatch: hasWordOf(32),
     decide: ({ label: slash, value, next, isProse }) =>
       !value.includes('_') &&
       !CHILD_ID.test(value + next) &&
@@ -159,11 +182,13 @@ export const MASK_RULES: readonly Rule[] = [
   },
   {
     pattern: /()((?<![\w-])[\w-]{40,})/g,
+    mayMatch: hasWordOf(40),
     decide: ({ value, next, isProse }) =>
       !isProse && hasLetterAndDigit(value) && !(EXTENSION.test(next) && isName(value)),
   },
   {
     pattern: /()((?<![\w/+])[\w/+]{40,})/g,
+    mayMatch: hasWordOf(40),
     decide: ({ value, isProse }) =>
       /^[a-z\d/+]{40}$/i.test(value) &&
       (isProse ? looksRandom(value) : [/[a-z]/, /[A-Z]/, /\d/].every((one) => one.test(value))),
@@ -178,16 +203,21 @@ const MAX_CHARACTERS = 20_000;
  */
 const MAX_FRAGMENT = 1000;
 
+function applyRule({ pattern, decide }: Rule, text: string, isProse: boolean): string {
+  return text.replace(pattern, (whole: string, label: string, value: string, at: number) => {
+    const next = text.slice(at + whole.length, at + whole.length + 8);
+    const verdict = decide?.({ label, value, next, isProse }) ?? true;
+    return verdict === false ? whole : label + (verdict === true ? MASK : verdict);
+  });
+}
+
 function applyRules(text: string, isProse: boolean): string {
-  const masked = MASK_RULES.reduce(
-    (before, { pattern, decide }) =>
-      before.replace(pattern, (whole: string, label: string, value: string, at: number) => {
-        const next = before.slice(at + whole.length, at + whole.length + 8);
-        const verdict = decide?.({ label, value, next, isProse }) ?? true;
-        return verdict === false ? whole : label + (verdict === true ? MASK : verdict);
-      }),
-    truncate(text, MAX_CHARACTERS),
-  );
+  let masked = truncate(text, MAX_CHARACTERS);
+  for (const rule of MASK_RULES) {
+    if (rule.mayMatch?.(masked) === false) continue;
+    // Few texts match, and a failing `search` is cheaper than a failing `replace` with a callback.
+    if (masked.search(rule.pattern) >= 0) masked = applyRule(rule, masked, isProse);
+  }
   if (text.length <= MAX_CHARACTERS) return masked;
   // Truncation may have split a secret, so drop the last word too.
   const wordStart = Math.max(masked.lastIndexOf(' '), masked.lastIndexOf('\n')) + 1;

@@ -1,3 +1,5 @@
+import fc from 'fast-check';
+
 import { mask, MASK_RULES, maskProse } from '../../../src/core/mask';
 import { expectCpuBelow } from '../../support/cpuTime';
 import { expectLinearTime, takesLinearTime } from '../../support/linearTime';
@@ -165,5 +167,32 @@ test.each(MASK_RULES.map((rule, index) => [index, rule] as const))(
         .map((filler) => start + filler),
     );
     expect(slow).toEqual([]);
+  },
+);
+
+test.each(MASK_RULES.flatMap((rule, index) => (rule.mayMatch ? [[index, rule] as const] : [])))(
+  'the quick check of masking rule %i accepts every text that its pattern matches',
+  (_index, { pattern, mayMatch }) => {
+    const matches = (text: string) => text.search(pattern) >= 0;
+    // Values of every length include the shortest that the pattern matches.
+    const secrets = [...STARTS, 'PWD=']
+      .flatMap((label) =>
+        FILLERS.flatMap((filler) =>
+          Array.from({ length: 45 }, (_, length) => label + ''.padEnd(length, filler)),
+        ),
+      )
+      .filter(matches);
+    expect(secrets).not.toEqual([]);
+    const filling = fc.string({
+      unit: fc.constantFrom('a', 'A', '1', ' ', '\n', '.', 'é'),
+      maxLength: 90,
+      size: 'max',
+    });
+    fc.assert(
+      fc.property(filling, filling, (before, after) => {
+        const texts = secrets.flatMap((secret) => [secret, `${before} ${secret} ${after}`]);
+        expect(texts.find((text) => !mayMatch?.(text) && matches(text))).toBeUndefined();
+      }),
+    );
   },
 );
