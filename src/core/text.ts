@@ -1,9 +1,15 @@
 /** Matches one user-perceived character: a flag emoji, or a code point with its accents, modifiers and joined emoji. */
 const GRAPHEME = /\p{RI}{2}|[^](?:[\p{M}\p{Emoji_Modifier}\u{e0020}-\u{e007f}]|\u200d[^]?)*/gu;
 
+/** No character below this code point extends a grapheme, unless it follows a zero-width joiner. */
+const FIRST_COMBINING_MARK = 0x300;
+
 /** Truncates a string to at most `max` UTF-16 code units without splitting a grapheme. */
 export function truncate(text: string, max: number): string {
   if (text.length <= max) return text;
+  const isBoundary =
+    text.charCodeAt(max) < FIRST_COMBINING_MARK && text.charAt(max - 1) !== '\u200d';
+  if (isBoundary) return text.slice(0, max);
   let end = 0;
   for (const { index } of text.slice(0, max + 2).matchAll(GRAPHEME)) if (index <= max) end = index;
   // If the first grapheme alone exceeds the limit, cut inside it, but do not leave half a surrogate pair.

@@ -93,11 +93,16 @@ function readableText(value: unknown): string {
   if (typeof value === 'number') return String(value);
   if (typeof value !== 'string') return '';
   const text = value.trim().slice(0, MAX_MASKED);
-  return isGeneratedId(text) && !/[\s/]/.test(text) ? '' : text;
+  return !/[\s/]/.test(text) && isGeneratedId(text) ? '' : text;
 }
 
-const toLine = (text: string): string =>
-  shorten(replaceControls(maskProse(text.slice(0, MAX_MASKED)).replace(/\s+/g, ' ')), MAX_TITLE);
+/** Whitespace other than a single space, which needs no replacement. */
+const IRREGULAR_SPACE = /\s{2,}|[^\S ]/g;
+
+function toLine(text: string): string {
+  const line = maskProse(text.slice(0, MAX_MASKED)).replace(IRREGULAR_SPACE, ' ');
+  return replaceControls(shorten(line, MAX_TITLE));
+}
 
 /**
  * Returns a task's display name: its title, else a human-chosen ID, else its `ref`, else its abbreviated generated ID.
