@@ -9,7 +9,7 @@ local states, times, tenants, ttls = {}, {}, {}, {}
 
 for i, hash in ipairs(KEY.tasks) do
   local state, ended, tenant, retry_id = unpack(redis.call('HMGET', hash, 'state', 'ended', 'tenant', 'retry_id'))
-  if has_inputs then rank_input(KEY.inputOrder, ARG.taskKeys[i], state, ended) end
+  if has_inputs then redis.call('ZADD', KEY.inputOrder, 'XX', input_expiry(state, ended), ARG.taskKeys[i]) end
   -- A task whose lease was released is back in RabbitMQ, so it belongs in no list.
   if state == 'running' and redis.call('HGET', hash, 'released') then state = false end
   if retry_id and ended then redis.call('ZREM', KEY.retriesById, retry_id) end

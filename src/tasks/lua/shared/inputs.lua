@@ -4,10 +4,9 @@
 -- include redis/clock
 local MAX_INPUTS, FINISHED_MS, UNFINISHED_MS = 2000, 86400000, 11 * 86400000
 
--- Updates the expiry of a stored input according to its task's `state` and `ended` fields.
-local function rank_input(order, task_key, state, ended)
-  local expiry = not state and 0 or ended and ended + FINISHED_MS or now_ms + UNFINISHED_MS
-  redis.call('ZADD', order, 'XX', int(expiry), task_key)
+-- Returns the expiry of a stored input, given its task's `state` and `ended` fields.
+local function input_expiry(state, ended)
+  return int(not state and 0 or ended and ended + FINISHED_MS or now_ms + UNFINISHED_MS)
 end
 
 local function trim_inputs(inputs, order)
