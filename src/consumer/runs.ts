@@ -94,13 +94,14 @@ export async function startRuns(
   runs: readonly Run[],
   isClosed: () => boolean,
 ): Promise<void> {
-  const failed = new Promise<RunEnd>((resolve) => {
-    for (const run of runs) {
-      run.executionFailed = (message) =>
-        resolve({ kind: 'failed', error: { name: 'Error', message } });
-    }
+  const end = await new Promise<RunEnd>((resolve, reject) => {
+    // Do not inline `fail`. V8 allocates a function literal that is assigned to a property in the old generation, where
+    // it would keep the runs and their tasks alive until the next full garbage collection (measured).
+    const fail = (message: string) =>
+      resolve({ kind: 'failed', error: { name: 'Error', message } });
+    for (const run of runs) run.executionFailed = fail;
+    startOne(host, runs).then(resolve, reject);
   });
-  const end = await Promise.race([startOne(host, runs), failed]);
   if (end.kind !== 'failed' || runs.length === 1) {
     for (const run of runs) run.end(end);
     return;
