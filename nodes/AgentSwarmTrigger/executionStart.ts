@@ -36,6 +36,7 @@ import { behaviourOf } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { ExecutionMeter } from '../metering/executionMeter';
 import { startMetering } from '../metering/meterExecution';
+import { redisOfExecution } from './executionRedis';
 import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
 import { DEFAULTS } from './options';
@@ -69,7 +70,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   registerCaller(context);
   warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
   const endSpans = startSpans(context, items);
-  const redis = redisOf(context);
+  const redis = redisOfExecution(context);
   const hinting = hintAtSharing(context, items, redis).catch(() => undefined);
   const following = follow(context, items, redis);
   onExecutionEnd(context, async (end) => {

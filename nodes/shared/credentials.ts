@@ -45,10 +45,9 @@ type HasCredentials = Pick<ITriggerFunctions, 'getCredentials' | 'getNode'>;
 export function selectedRedisCredential(
   context: HasCredentials,
 ): INodeCredentialsDetails | undefined {
-  const { name } = behaviourOf(context.getNode()).hasCombinedCredential
-    ? swarmCredential
-    : redisCredential;
-  return context.getNode().credentials?.[name];
+  const node = context.getNode();
+  const { name } = behaviourOf(node).hasCombinedCredential ? swarmCredential : redisCredential;
+  return node.credentials?.[name];
 }
 
 export async function redisOf(context: HasCredentials): Promise<RedisSettings> {
