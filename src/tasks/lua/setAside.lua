@@ -6,7 +6,7 @@
 -- include tasks/setAside
 for i, move in ipairs(ARG.moves) do
   local set = KEY.sets[i]
-  if remove_rank(set, move.rank) > 0 or not move.isCorrection then
+  if remove_rank(set, move.rank) or not move.isCorrection then
     redis.call('ZADD', set, 0, move.rank .. ' ' .. move.dueAt .. ' ' .. move.lane)
     redis.call('PEXPIRE', set, ARG.ttlMs)
   end

@@ -10,6 +10,10 @@ end
 -- Returns the due time and the lane of a member.
 local function whereabouts(member) return string.match(member, '^%S+ (%d+) (.*)') end
 
-local function earlier_than(set, rank, count) return redis.call('ZRANGEBYLEX', set, '-', '(' .. rank, 'LIMIT', 0, count) end
+local function earlier_than(set, rank, count) return redis.call('ZRANGE', set, '-', '(' .. rank, 'BYLEX', 'LIMIT', 0, count) end
 
-local function remove_rank(set, rank) return redis.call('ZREMRANGEBYLEX', set, '[' .. rank .. ' ', '(' .. rank .. '!') end
+-- Returns whether the set had the rank.
+local function remove_rank(set, rank)
+  local member = redis.call('ZRANGE', set, '[' .. rank .. ' ', '(' .. rank .. '!', 'BYLEX')[1]
+  return member ~= nil and redis.call('ZREM', set, member) == 1
+end
