@@ -91,10 +91,10 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
     size = autoPrefetch.prefetch;
     const resize = (to: number) => Promise.resolve(void (size = to));
     const slots = {
-      get taken() {
+      get slotsTaken() {
         return size;
       },
-      wakeAll: () => undefined,
+      tick: () => undefined,
     };
     const jobs = new Jobs({ onError: () => undefined });
     jobs.add('prefetch', autoPrefetch.job({ resize }, size, slots));

@@ -5,13 +5,36 @@ import { type Plan, World } from './world';
 const MAX_STALLS = 12;
 const MAX_MOVES = 200;
 
-const stateOf = (world: World) =>
-  sha256(
-    JSON.stringify(world, (name, value: unknown) => {
-      if (name === 'commands' || name === 'plan' || name === 'demands') return undefined;
-      return value instanceof Map || value instanceof Set ? [...value] : value;
-    }),
-  );
+/** Properties that are constant, or that do not influence the next step. */
+const IGNORED = new Set([
+  'commands',
+  'plan',
+  'demands',
+  'surroundings',
+  'lines',
+  'deferrals',
+  'arrivals',
+]);
+// Globals are slow to look up inside Jest.
+const [{ keys: namesOf }, { iterator }] = [Object, Symbol];
+
+/** Describes a world, so that equal states are explored once. An object that recurs is written as its number. */
+function stateOf(world: World): string {
+  const numbers = new Map<object, number>();
+  const write = (value: unknown): string => {
+    if (typeof value === 'function') return '';
+    if (typeof value !== 'object' || value === null) return `${value as string},`;
+    if (numbers.has(value)) return `#${numbers.get(value)}`;
+    numbers.set(value, numbers.size);
+    let text = '';
+    if (iterator in value) for (const part of value as Iterable<unknown>) text += write(part);
+    else
+      for (const name of namesOf(value))
+        if (!IGNORED.has(name)) text += write(value[name as keyof object]);
+    return `[${text}]`;
+  };
+  return sha256(write(world));
+}
 
 /** Plays every possible sequence of moves. Returns the orders in which the tasks can start, and the most waits. */
 function explore(plan: Plan) {
