@@ -44,7 +44,8 @@ export async function passGates<R extends Refusal, Context>(
   context: Context,
 ): Promise<R | undefined> {
   for (const gate of gates) {
-    const verdict = await gate(ticket, context);
+    const answer = gate(ticket, context);
+const verdict = 'kind' in answer ? answer : await answer;
     ticket.waitsFor = undefined;
     if (verdict.kind !== 'pass') return verdict;
     if (verdict.permit) ticket.permits.push(verdict.permit);

@@ -263,9 +263,10 @@ export class Scheduler<E extends Entry> {
     const entries = this.keys.get(key);
     this.overflow.forget(entry);
     if (!entries?.includes(entry)) return;
-    if (entries.length === 1) return void this.keys.delete(key);
-    entries.splice(entries.indexOf(entry), 1);
-    this.changedKeys.push(key);
+    // Empty the list before it is dropped. V8's discarded hash tables would otherwise keep the delivery alive.
+entries.splice(entries.indexOf(entry), 1);
+if (entries.length === 0) this.keys.delete(key);
+else this.changedKeys.push(key);
   }
 
   // Slots
