@@ -1,3 +1,5 @@
+import type { GetMessage } from 'amqplib';
+
 import { HEADER } from '../../../src/domain/names';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { dispatchAll } from '../../support/dispatchAll';
@@ -52,7 +54,7 @@ const asideKeys = async () => (await world.keys.keys()).filter((key) => key.incl
 async function reverse(queue: string, count: number): Promise<void> {
   const { channel } = world.plain;
   await world.plain.waitForDepth(queue, count);
-  const taken = [];
+  const taken: (GetMessage | false)[] = [];
   while (taken.length < count) taken.unshift(await channel.get(queue));
   for (const [at, message] of taken.entries()) {
     if (message) channel.nack(message);
@@ -117,7 +119,7 @@ test('updates that a crash has doubled in their spill lane run once', async () =
   await SENDERS.Dispatch(named('k', 150));
   await inLane(0, 148);
   const { channel } = world.plain;
-  const moved = [];
+  const moved: (GetMessage | false)[] = [];
   while (moved.length < 148) moved.push(await channel.get('work.lane.0', { noAck: true }));
   for (const one of [...moved, ...moved])
     if (one) channel.sendToQueue('work.lane.0', one.content, one.properties);
@@ -135,6 +137,10 @@ test('an update that was held for too long keeps its place behind a long queue, 
   await updates('k', 1, { from: 2 });
   await until('the requeue', async () => requeuesOf(first) >= 1);
   await first.close();
+  // Let the update's claim to the next turn expire, as it does after a minute.
+  await withRedis(world.redis, ({ client, keys }) =>
+    client.hset(keys.task('q', 'k'), 'ahead_until', 0),
+  );
   first.host.release();
   const { host } = await start({}, new GatedHost().release());
   expect(await host.ran('k', 2)).toEqual(['k/1', 'k/2']);

@@ -75,7 +75,7 @@ function explore(plan: Plan) {
 /** Every way in which three tasks can share keys and a tenant. */
 const TRIPLES = ['aaa', 'aab', 'aba', 'abb', 'abc'].flatMap((keys) =>
   Array.from({ length: 8 }, (_, tenants) =>
-    [...keys].map((key, at) => (tenants & (1 << at) ? `${key}@t` : key)),
+    Array.from(keys, (key, at) => (tenants & (1 << at) ? `${key}@t` : key)),
   ),
 );
 
