@@ -31,6 +31,7 @@ import {
 import {
   allowlistsOf,
   hasConversations,
+  mayBeOvertaken,
   prepare,
   type Prepared,
   type SendingContext,
@@ -195,7 +196,7 @@ class Dispatch {
     const explain = missingQueueExplainer(this.redisIfUp(), this.work.publisher.vhost);
     const results = new Array<DispatchResult>(count);
     const window = new Window(this.settings.window);
-    const offloading = new Map<string, Promise<void>>();
+    const slowSends = new Map<string, Promise<void>>();
     for (let index = 0; index < count; index += 1) {
       await window.waitForSpace();
       const task = await this.read(index);
@@ -203,13 +204,11 @@ class Dispatch {
         results[index] = task;
         continue;
       }
-      // If an earlier task with the same key is still storing its large data in Redis, wait until it is sent. Otherwise
-      // this newer task would overtake it and run first.
-      if (offloading.has(task.key)) await offloading.get(task.key);
+      if (slowSends.has(task.key)) await slowSends.get(task.key);
       const sending = this.send(task).then(async (result) => {
         results[index] = result.ok ? result : { ok: false, error: await explain(result.error) };
       });
-      if (task.offload) offloading.set(task.key, sending);
+      if (mayBeOvertaken(task)) slowSends.set(task.key, sending);
       window.add(task.body.length, sending);
     }
     await window.waitUntilEmpty();

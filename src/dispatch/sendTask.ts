@@ -1,7 +1,7 @@
 import type { Allowlists } from '../callbacks/allowlist';
 import { checkDepth, messageFieldError } from '../core/depth';
 import { RejectedError, ValidationError, wasNotSent } from '../core/errors';
-import { MAX_REFERENCE_BYTES } from '../domain/names';
+import { CLAIM_PREFIX, MAX_REFERENCE_BYTES } from '../domain/names';
 import { type DispatchSettings, messageSchema } from '../domain/settings';
 import { checkData, type DataSchema } from '../domain/dataSchema';
 import { type TaskDetails, taskMessage } from '../messages/encode';
@@ -171,6 +171,13 @@ export async function hasConversations(
 ): Promise<boolean> {
   return (await triggersFor(redis, to)).some((one) => one?.hasConversations);
 }
+
+/**
+ * Whether sending the task may wait for Redis: to store its data, to check its payload references, or for the key that
+ * signs its callbacks. The next task with the same key must then wait until this one is sent, or it would run first.
+ */
+export const mayBeOvertaken = (task: Prepared & Pick<TaskDetails, 'callbacks'>): boolean =>
+  task.offload || task.body.includes(CLAIM_PREFIX) || Boolean(task.callbacks?.length);
 
 /** The dependencies of `sendTask`. */
 export interface SendingContext {

@@ -7,7 +7,7 @@ import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { decodeToken, encodeToken } from '../messages/signature';
 import type { Json } from '../core/json';
 import { countWaitingTasks } from '../dispatch/queueLength';
-import { allowlistsOf, type SendingContext, sendTask } from '../dispatch/sendTask';
+import { allowlistsOf, mayBeOvertaken, type SendingContext, sendTask } from '../dispatch/sendTask';
 import { BrokerConnection } from '../rabbitmq/connection';
 import { ConfirmingPublisher } from '../rabbitmq/publisher';
 import { missingQueueExplainer } from '../queues/startFailures';
@@ -138,8 +138,7 @@ export class Intake {
       passOn: () => Promise.resolve([]),
     };
     const sender = { client: clientName(client), hasFixedTenant: tenant !== undefined };
-    // Keep tasks with the same idempotency key in order. A large payload must be stored before its task is published,
-    // so a later task could otherwise overtake that task and run first.
+    // Keep tasks with the same idempotency key in order.
     const delayed = new Map<string, Promise<unknown>>();
     return await Promise.all(
       prepared.map(async (task) => {
@@ -148,7 +147,7 @@ export class Intake {
           markAccepted(redis, queue, key, this.connection.settings.vhost);
           const send = () => sendTask(task, { key, callbacks, ...sender }, context, signer);
           const sending = delayed.get(key)?.then(send, send) ?? send();
-          if (task.offload || delayed.has(key)) delayed.set(key, sending);
+          if (mayBeOvertaken(task) || delayed.has(key)) delayed.set(key, sending);
           await sending;
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, MARKED]));
           return { task_id: request.reference.task_id, statusToken, warnings };

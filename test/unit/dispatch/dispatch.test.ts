@@ -50,3 +50,23 @@ describe('identical items in Dispatch', () => {
     expect(coffee).toBe((await keysOf(['coffee'], named('execution b')))[0]);
   });
 });
+
+test('an update that references a stored payload is published before the next update of its key', async () => {
+  const texts = ['claim:00000000-0000-4000-8000-000000000000', 'later'];
+  const published: unknown[] = [];
+  const publish = async ({ body }: { body: Buffer }) =>
+    void published.push(JSON.parse(String(body)));
+  await dispatch({
+    count: texts.length,
+    request: (at) => ({
+      to,
+      intent: 'x',
+      deduplicateBy: 'task_id',
+      taskId: 'k',
+      data: { text: texts[at] ?? '' },
+    }),
+    publisher: { publish } as unknown as CheckingPublisher,
+    passOn: (claims) => new Promise((resolve) => setImmediate(resolve, claims)),
+  });
+  expect(published).toMatchObject(texts.map((text) => ({ data: { text } })));
+});
