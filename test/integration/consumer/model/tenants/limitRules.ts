@@ -160,12 +160,13 @@ export class LimitRules {
         .filter(({ message }) => !message.redelivered);
       const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
       // Find the overflow queue messages that may be waiting for another task with the same idempotency key. Such a
-      // message either uses a shared key, or duplicates a task that the trigger already holds.
+      // message uses a shared key, was sent again, or duplicates a task that the trigger already holds.
       const names = held.map(({ message }) => nameIn(message));
       const updates = spilled.filter(({ message }) => {
         const name = nameIn(message);
         const isCopy = names.indexOf(name) !== names.lastIndexOf(name);
-        return isCopy || !this.simulation.named(name).hasOwnKey;
+        const { hasOwnKey, recipients } = this.simulation.named(name);
+        return isCopy || !hasOwnKey || recipients.length > 1;
       });
       // Allow 25 % extra for messages still held by cancelled AMQP consumers, and the one new message by which the
       // trigger learns that it has all returned messages.
