@@ -75,10 +75,12 @@ export class LimitRules {
     const takenAt = this.takenAt.get(message.messageId);
     if (takenAt === undefined) return;
     // A requeued task normally loses its place in the expected start order. The exception is a task that the trigger
-    // held for the full `HOLD_MS`, provided that the queues are empty.
-    const { broker, setup } = this.simulation;
+    // held for the full `HOLD_MS`, provided that the queues are empty. Fair queues are read only while a slot is free.
+    const { broker, setup, running } = this.simulation;
     const queues = [broker.ready, ...[...broker.lanes.values()].slice(0, setup.fairQueues)];
-    const keepsTurn = Date.now() - takenAt >= HOLD_MS && queues.every(({ length }) => length === 0);
+    const isRead = setup.fairQueues === 0 || running.length < setup.prefetch;
+    const keepsTurn =
+      isRead && Date.now() - takenAt >= HOLD_MS && queues.every(({ length }) => length === 0);
     if (!keepsTurn) this.simulation.named(nameIn(message)).wasDeferred = true;
   }
 
