@@ -22,7 +22,8 @@ const HOLD_MS = 4 * MINUTE_MS;
  * stopped counting toward its tenant's limit.
  */
 const MIN_RUN_MS = 4 * MINUTE_MS;
-const MAX_CONSUMERS = 4;
+/** `ConsumerChannel` keeps at most six consumers, and briefly one more to collect redeliveries. */
+const MAX_CONSUMERS = 7;
 
 const hasPriorityOf = (one: TenantTask, other: TenantTask) =>
   !one.plan.isUrgent === !other.plan.isUrgent;
