@@ -1,6 +1,8 @@
 import type { RunEnd } from '../../../../../src/domain/outcome';
+import { isWaitLimitId } from '../../../../../src/messages/waitLimit';
 import { resumeAll } from '../operator';
 import { QUEUE_ID } from '../queueData';
+import type { Message } from '../simulatedBroker';
 import { LEASE_MS, TICK_MS, type TenantSimulation } from './simulation';
 import { nameIn, type TenantTask } from './tasks';
 
@@ -54,10 +56,21 @@ export async function complete(
     // If only callbacks are outstanding, wait long enough for their next retry. A callback's retry delay is at most
     // 75 % of the time since its task ended.
     const backoffMs = isDone ? 0.75 * (broker.now - idleMs) : 0;
+    if (idleMs > stallMs && waitsForTimeout(simulation)) idleMs = 0;
     if (idleMs > Math.max(stallMs, backoffMs + TICK_MS))
       throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
     idleMs += await simulation.tick();
   }
+}
+
+/** If Redis lost the outcome of a task at a Wait node, that task keeps its key until the wait times out. */
+function waitsForTimeout(simulation: TenantSimulation): boolean {
+  const { broker, hasLostData, undelayed } = simulation;
+  const keyOf = (message: Message) => simulation.named(nameIn(message)).key;
+  const timeouts = broker.delayed.filter(({ message }) => isWaitLimitId(message.messageId));
+  return (
+    hasLostData && timeouts.some(({ message }) => undelayed.map(keyOf).includes(keyOf(message)))
+  );
 }
 
 function hasEnded(simulation: TenantSimulation, task: TenantTask): boolean {
