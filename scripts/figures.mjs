@@ -8,7 +8,6 @@ import { endWith } from './setup/tool.mjs';
 const BENCHES = [
   'host',
   'agents',
-  'engine',
   'webhook',
   'intake',
   'cost',
@@ -20,6 +19,7 @@ const BENCHES = [
   'page',
   'steps',
 ];
+const ENGINE = ['bench', 'engine', '--messages', '20000', '--rounds', '9'];
 const CHAOS = ['chaos', '--tasks', '390', '--short'];
 
 /**
@@ -28,7 +28,8 @@ const CHAOS = ['chaos', '--tasks', '390', '--short'];
  */
 const COMMANDS = {
   ...Object.fromEntries(BENCHES.map((name) => [name, ['bench', name]])),
-  engineData: ['bench', 'engine', '--data', '500'],
+  engine: ENGINE,
+  engineData: [...ENGINE, '--data', '500'],
   chaos: CHAOS,
   chaosBuiltin: [...CHAOS, '--trigger', 'builtin'],
 };
