@@ -45,7 +45,7 @@ export async function passGates<R extends Refusal, Context>(
 ): Promise<R | undefined> {
   for (const gate of gates) {
     const answer = gate(ticket, context);
-const verdict = 'kind' in answer ? answer : await answer;
+    const verdict = 'kind' in answer ? answer : await answer;
     ticket.waitsFor = undefined;
     if (verdict.kind !== 'pass') return verdict;
     if (verdict.permit) ticket.permits.push(verdict.permit);

@@ -264,9 +264,9 @@ export class Scheduler<E extends Entry> {
     this.overflow.forget(entry);
     if (!entries?.includes(entry)) return;
     // Empty the list before it is dropped. V8's discarded hash tables would otherwise keep the delivery alive.
-entries.splice(entries.indexOf(entry), 1);
-if (entries.length === 0) this.keys.delete(key);
-else this.changedKeys.push(key);
+    entries.splice(entries.indexOf(entry), 1);
+    if (entries.length === 0) this.keys.delete(key);
+    else this.changedKeys.push(key);
   }
 
   // Slots
