@@ -6,11 +6,7 @@ const MAX_AT_ONCE = 100;
 
 /** The entries that this process holds in Redis, such as leases, and must renew until they are released. */
 export class Renewals<Held> {
-  /**
-   * Each entry is in a box that is emptied on release. V8's discarded hash tables can still refer to removed values, and
-   * would carry a lease's whole task into the old generation, where collecting it costs more.
-   */
-  private readonly held = new Map<string, { entry: Held | undefined }>();
+  private readonly held = new Map<string, Held>();
   private renewing: Promise<void> | undefined;
 
   /** @param onUnavailable called when a renewal fails */
@@ -21,20 +17,17 @@ export class Renewals<Held> {
 
   /** Keeps renewing an entry until the returned function is called. */
   hold(name: string, one: Held): () => void {
-    this.held.set(name, { entry: one });
+    this.held.set(name, one);
     return () => this.letGo(name, one);
   }
 
   find(name: string): Held | undefined {
-    return this.held.get(name)?.entry;
+    return this.held.get(name);
   }
 
   /** Stops renewing an entry. Does nothing if a newer entry has replaced it under the same name. */
   letGo(name: string, one: Held): void {
-    const box = this.held.get(name);
-    if (!box || box.entry !== one) return;
-    box.entry = undefined;
-    this.held.delete(name);
+    if (this.held.get(name) === one) this.held.delete(name);
   }
 
   /** Renews all entries. Concurrent calls share one renewal, so that renewals do not pile up while Redis is slow. */
@@ -46,7 +39,7 @@ export class Renewals<Held> {
   }
 
   async forEachPart(act: (some: readonly Held[]) => Promise<void>): Promise<void> {
-    const all = Array.from(this.held.values(), ({ entry }) => entry as Held);
+    const all = [...this.held.values()];
     for (let start = 0; start < all.length; start += MAX_AT_ONCE) {
       await batchWithFallback(all.slice(start, start + MAX_AT_ONCE), act);
     }
