@@ -62,8 +62,8 @@ export class HandBack {
   private readonly ranks = new WeakMap<DeliveryTag, Rank>();
   private readonly draining = new Set<ConsumerChannel>();
   /**
-   * The progress codes (`NEW`, `WAITED`, `LEASED`) of the messages that were handed back, and their ranks. The key is a hash
-   * of the message. An entry is removed when its message is redelivered.
+   * The progress codes (`NEW`, `WAITED`, `LEASED`) of the messages that were handed back, and their ranks. The key is
+   * a hash of the message. An entry is removed when its message is redelivered.
    */
   private notes = new Map<string, string>();
 
@@ -98,7 +98,10 @@ export class HandBack {
     for (const channel of channels) void this.closeWhenSettled(channel);
   }
 
-  /** Cancels the consumers with `cancel`, and notes the unstarted deliveries that cannot tell their own rank. */
+  /**
+   * Cancels the consumers with `cancel`. If any message lacks an order number or an ID, also saves notes on the
+   * unstarted deliveries, because their order could not be restored from the messages alone.
+   */
   async shutDown(channels: readonly ConsumerChannel[], cancel: () => Promise<void>): Promise<void> {
     const needsNote = ({ delivery }: Held) =>
       !carriesRank(delivery) || delivery.properties.messageId === undefined;

@@ -41,6 +41,7 @@ export class ReadAhead {
   /** Peak number of deliveries that were waiting or moving to an overflow queue, since the last periodic check. */
   private peak = 0;
   private reviewedAt = performance.now();
+  /** Each resize waits for the previous one before it computes the prefetch, so that outdated sizes are skipped. */
   private last: Promise<void> = Promise.resolve();
   /**
    * Whether the prefetch grows by replacing the consumer instead of adding a second consumer. A queue that the trigger does

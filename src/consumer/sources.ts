@@ -152,7 +152,8 @@ async function emptyQueue(
   const priority = conversations && -randomInt(1, 2 ** 31);
   const opened = await open(settings.topology.queue, PREFETCH_TO_LANES, onDelivery, priority);
   const caughtUp = opened.caughtUp.then(async () => {
-    // Wait for no publish beyond a timeout: RabbitMQ may block publishers until the lane queues have been drained.
+    // Limit this wait, because it includes publishes. During a memory alarm, RabbitMQ may block publishers until the
+    // lane queues have been drained, and they are not read before `caughtUp` resolves.
     if (conversations) await closeWithTimeout(conversations.finish());
     await setAside.recorded();
   });

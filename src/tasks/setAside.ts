@@ -41,6 +41,7 @@ export interface Move {
 }
 
 interface Write extends Move {
+  /** Whether to only update an existing record, because the task may have come back and started in the meantime. */
   readonly isCorrection: boolean;
 }
 
@@ -139,7 +140,8 @@ export class SetAside {
     const isWanted = all.map(({ signal }) => !signal.aborted);
     const wanted = all.filter((_move, at) => isWanted[at]);
     if (wanted.length === 0) return isWanted;
-    // A backlog must not fill Redis, because no task could start then. The queues alone keep most of the order.
+    // Record no new tasks while Redis is nearly full, because a full Redis would let no task start. Their order then
+    // depends on RabbitMQ alone.
     const { kind } = await reserveMemory(redis, wanted.length * BYTES_PER_TASK);
     await batchWithFallback(wanted, async (some) => {
       const sets = some.map(({ task }) => redis.keys.setAside(queueId, task.key));

@@ -60,7 +60,8 @@ export const completeOperation = outcomeOperation({
       try {
         return json(index);
       } catch {
-        // An object fails only for its depth. The caller decides whether that omits the result or is an error.
+        // `json` rejects an object only if it is nested too deeply. Return it anyway: the caller checks the depth again,
+        // and then either omits the result or throws.
         const value = raw(index);
         if (typeof value === 'object') return value;
         // LLM output is often plain text rather than JSON.

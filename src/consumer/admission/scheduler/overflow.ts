@@ -41,8 +41,9 @@ class Lane {
   group: string | undefined;
   /** The rank of the last message that was read. Before the first read, that of the first message. */
   front: Rank | undefined;
+  /** The result of the last read. Undefined if the lane was empty. */
   last: LaneHead | undefined;
-  /** When the lane may be read past a waiting task again. */
+  /** The earliest time at which a search may read the next message. See `SEARCH_ROUND_MS`. */
   searchFrom = 0;
   /** Whether the reader waits for the command `pull`. */
   isReady = false;
@@ -71,14 +72,20 @@ const isBehind = ({ arrival }: Entry, { name, front }: Lane): boolean =>
 export class Overflow<E extends Entry> {
   /** The backlog by group, sorted by rank. */
   private readonly groups = new Map<string, E[]>();
-  /** The entries that count toward the capacity and can be evicted. The task that heads a lane does not. */
+  /**
+   * The entries that count toward the capacity and can be evicted. The task that was read from the front of its group's
+   * lane is left out, because evicting it would put it behind the group's later tasks.
+   */
   private readonly counted = new Set<E>();
   private readonly moving = new Map<E, Lane>();
   private readonly lanes = new Map<string, Lane>();
   /** For each group, when its briefly requeued task is expected back. */
   private readonly returning = new Map<string, number>();
   private readonly deferrals: Deferrals;
-  /** `refused` lasts for one step, in which the surplus is deferred. */
+  /**
+   * The state of the request for a free lane. `refused` lasts for one step, which defers the entries that exceed the
+   * capacity. The next step may request a lane again.
+   */
   private loan: 'none' | 'requested' | 'refused' = 'none';
   private readAhead = 0;
 
@@ -148,6 +155,7 @@ export class Overflow<E extends Entry> {
     this.moving.set(entry, lane);
   }
 
+  /** Stops reading the lane of an entry's group while the entry is briefly requeued, so that it is not overtaken. */
   awaitReturn({ group }: E): void {
     if (group !== undefined) this.returning.set(group, this.surroundings.now() + RENEWAL_PAUSE_MS);
   }
@@ -181,7 +189,11 @@ export class Overflow<E extends Entry> {
     }
   }
 
-  /** Takes one measure against a backlog that exceeds its capacity. Returns whether any entry has left. */
+  /**
+   * If the backlog exceeds its capacity, moves a group to its lane, requests a lane, or defers a task.
+   *
+   * @returns whether any entry has left
+   */
   makeRoom(): boolean {
     if (this.counted.size <= this.surroundings.capacity || this.loan === 'requested') return false;
     const group = this.longest((name) => this.movable(name))[0]?.group;
@@ -232,6 +244,7 @@ export class Overflow<E extends Entry> {
   private read(lane: Lane, head: LaneHead | undefined): void {
     lane.last = head;
     lane.searchFrom = head ? this.surroundings.now() + SEARCH_ROUND_MS - head.ageMs : 0;
+    // An empty reply does not free the lane if a message may have entered it after the read.
     if (!head && (lane.wasFilled || [...this.moving.values()].includes(lane))) return;
     lane.front = head?.rank;
     this.assign(lane, head && (lane.group ?? head.group));
@@ -244,7 +257,7 @@ export class Overflow<E extends Entry> {
     lane.group = group;
   }
 
-  /** Whether the next task of a key waits for an earlier task in the lane. Later tasks must then not hold up the lane. */
+  /** Whether the lane must be searched, because the next task of a key waits for an earlier task that is in it. */
   private isSought(lane: Lane): boolean {
     if (this.surroundings.now() < lane.searchFrom) return false;
     if (this.entries.some(({ seeks }) => seeks === lane.name)) return true;
@@ -281,7 +294,10 @@ export class Overflow<E extends Entry> {
 
   // Eviction
 
-  /** Returns the most entries that any group can give up. A tie goes to the oldest group, to leave room for newcomers. */
+  /**
+   * Returns the longest list that `leaving` gives for any group. In a tie, the group that began to wait first is chosen,
+   * so that new groups get a place in the backlog.
+   */
   private longest(leaving: (group: string) => E[]): E[] {
     let longest: E[] = [];
     for (const [group, entries] of this.groups) {
@@ -304,7 +320,7 @@ export class Overflow<E extends Entry> {
       if (group === keyGroup && !isFollower) return false;
       return !lane || isSearched || isRetry || (waitedIn !== group && isBehind(entry, lane));
     });
-    // A search keeps the earliest tasks that it has found.
+    // During a search, move only the latest task. The earlier tasks will run soon, and would need another search.
     return isSearched ? movable.slice(-1) : movable;
   }
 
@@ -323,7 +339,7 @@ export class Overflow<E extends Entry> {
         (entry) =>
           (entry.step === 'in_line' || entry.step === 'watching_lease') &&
           this.counted.has(entry) &&
-          // The tasks that await an entry could otherwise crowd it out each time that it returns.
+          // Keep an entry that other tasks wait for. They could fill the backlog, and it would be deferred on every return.
           !this.lines.isAwaited(entry) &&
           (isStalled || entry.waitsFor !== 'key'),
       );
