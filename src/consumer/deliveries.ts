@@ -84,22 +84,24 @@ export class Deliveries {
    * @returns undefined if the check threw, in which case the delivery has been dead-lettered or requeued
    */
   async verify(delivery: Delivery, channel: SessionChannel): Promise<Delivery | undefined> {
-    const entry: Tracked = { delivery };
-    const remove = () => {
-      this.verifying.delete(entry);
-      entry.delivery = undefined;
-    };
-    this.verifying.add(entry);
-    try {
-      const verified = await this.ctx.verified(delivery, channel.signal);
-      remove();
-      return verified;
-    } catch (error) {
-      remove();
-      // The signature could not be checked, so strip all of this package's headers: any of them could be forged.
-      await this.track(delivery, this.fail(error, withoutOwnHeaders(delivery), channel));
-      return undefined;
-    }
+    return await this.check(delivery, channel).catch((error: unknown) =>
+      this.failUnverified(error, delivery, channel),
+    );
+  }
+
+  /**
+   * Like `verify`, but passes the delivery to `use` only after `previous` has resolved. This keeps a channel's
+   * deliveries in order: checks can end in any order, because some of them ask Redis.
+   */
+  async verifyAfter(
+    previous: Promise<void>,
+    delivery: Delivery,
+    channel: SessionChannel,
+    use: (verified: Delivery) => void,
+  ): Promise<void> {
+    const verified = await this.verify(delivery, channel);
+    await previous;
+    if (verified) use(verified);
   }
 
   /** Handles a delivery with the `settle` callback instead of a workflow, and reports any result that it returns. */
@@ -168,6 +170,26 @@ export class Deliveries {
     };
     await this.handle(delivery, channel, move);
     return isMoved;
+  }
+
+  private async check(delivery: Delivery, { signal }: SessionChannel): Promise<Delivery> {
+    const entry: Tracked = { delivery };
+    this.verifying.add(entry);
+    try {
+      return await this.ctx.verified(delivery, signal);
+    } finally {
+      this.verifying.delete(entry);
+      entry.delivery = undefined;
+    }
+  }
+
+  private async failUnverified(
+    error: unknown,
+    delivery: Delivery,
+    channel: SessionChannel,
+  ): Promise<undefined> {
+    // The signature could not be checked, so strip all of this package's headers: any of them could be forged.
+    await this.track(delivery, this.fail(error, withoutOwnHeaders(delivery), channel));
   }
 
   /** Counts a delivery as in flight until `end` resolves, and then reports the result, if there is any. */

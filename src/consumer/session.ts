@@ -114,14 +114,10 @@ export async function openSession(
       restart: () => void lost(''),
       interrupted: (tag, hadLease, rank) => handBack.interrupted(tag, hadLease, rank),
     };
-    // Signature checks can end in any order, because some of them ask Redis.
     let passed: Promise<void> = Promise.resolve();
+    const onVerified = (delivery: Delivery) => onDelivery(delivery, channel);
     const pass = (delivery: Delivery) => {
-      const verified = deliveries.verify(delivery, channel);
-      passed = passed.then(async () => {
-        const known = await verified;
-        if (known) onDelivery(known, channel);
-      });
+      passed = deliveries.verifyAfter(passed, delivery, channel, onVerified);
     };
     const isTaskQueue = from === topology.queue && prefetch > 0;
     const redeliveries = isTaskQueue
