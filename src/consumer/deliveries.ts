@@ -99,7 +99,13 @@ export class Deliveries {
     channel: SessionChannel,
     use: (verified: Delivery) => void,
   ): Promise<void> {
-    const verified = await this.verify(delivery, channel);
+    let verified: Delivery | undefined;
+    try {
+      verified = await this.check(delivery, channel);
+    } catch (error) {
+      // Do not wait for the dead letter. RabbitMQ may block its publish, which would hold up all later deliveries.
+      void this.failUnverified(error, delivery, channel);
+    }
     await previous;
     if (verified) use(verified);
   }

@@ -81,6 +81,18 @@ describe('a delivery that fails and cannot be dead-lettered', () => {
     expect(seen).toEqual([...told, 'restart']);
   });
 
+  test('does not hold up the later deliveries of its channel', async () => {
+    const faults = { verified: new TypeError('no'), deadLetter: new RangeError('full') };
+    const { deliveries, channel } = failing(faults);
+    const use = jest.fn();
+    const next = jest.fn();
+    void deliveries.verifyAfter(Promise.resolve(), delivery, channel, use).then(next);
+    await jest.advanceTimersByTimeAsync(1);
+    expect(next).toHaveBeenCalled();
+    expect(use).not.toHaveBeenCalled();
+    expect(deliveries.inFlight.size).toBe(1);
+  });
+
   test('does not keep a consumer from closing', async () => {
     const { deliveries, channel, seen, closing } = failing({ deadLetter: new RangeError('full') });
     const processed = deliveries.process(delivery, channel);
