@@ -164,6 +164,7 @@ export class Deliveries {
       const rank = ranks.of(task);
       const to = choose(task);
       const lane = to === settings.topology.queue ? TASK_QUEUE : to;
+      channel.moving?.(delivery.tag, rank);
       try {
         await setAside.move({ task, rank, lane, delayMs: 0, signal }, (placed) =>
           settlement.moveTo(placed, to, ack),

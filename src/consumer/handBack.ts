@@ -1,5 +1,5 @@
 import { sha256 } from '../core/json';
-import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
+import { ClosedError, closeWithTimeout, sleep, withTimeout } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
 import { type Delivery, type DeliveryTag, type Rank, wasReturned } from '../domain/message';
 import type { ConsumerSettings } from '../domain/settings';
@@ -46,6 +46,8 @@ const UNWIND_POLL_MS = 20;
  */
 const LINGER_MS = 2000;
 const MAX_TAKEN = 5000;
+/** How long a shutdown collects unstarted deliveries. The rest of the closing timeout is left for saving the notes. */
+const COLLECT_MS = 2000;
 
 export interface HandBackOptions {
   readonly redis: RedisClient;
@@ -73,6 +75,14 @@ export class HandBack {
   interrupted(tag: DeliveryTag, hadLease: boolean, rank: Rank): void {
     this.ranks.set(tag, rank);
     this.progress.set(tag, hadLease ? LEASED : WAITED);
+  }
+
+  /**
+   * Records the rank of a delivery that is being republished, because a shutdown cannot interrupt a publish. The move
+   * may still succeed and the task may run, so the note must not declare the task unstarted.
+   */
+  moving(tag: DeliveryTag, rank: Rank): void {
+    this.interrupted(tag, true, rank);
   }
 
   /**
@@ -112,11 +122,19 @@ export class HandBack {
     const receiving = channels.filter(({ isFull }) => !isFull);
     if (receiving.length > 0) await this.beforeCancel();
     const canceled = cancel();
-    const note = async () => {
+    const collect = async () => {
       await canceled;
       for (const channel of receiving) await this.takeReturned(channel);
       await this.unwound();
-      await this.saveNotes(channels.flatMap((one) => this.unstartedOn(one)));
+    };
+    // A delivery that is still being moved returns to the queue too, unless RabbitMQ confirms the move in time.
+    const returns = ({ delivery: { tag } }: Held) =>
+      !this.options.isInFlight(tag) || this.ranks.has(tag);
+    const note = async () => {
+      await withTimeout(COLLECT_MS, collect(), () => new ClosedError('no answer')).catch(
+        () => undefined,
+      );
+      await this.saveNotes(channels.flatMap(({ held }) => held.filter(returns)));
     };
     await Promise.all([canceled, closeWithTimeout(note())]);
   }

@@ -31,6 +31,8 @@ export interface DeliveryChannel {
   readonly onTicket?: (ticket: Ticket) => void;
   /** Called when processing is interrupted before the delivery has been settled. */
   readonly interrupted?: (tag: DeliveryTag, hadLease: boolean, rank: Rank) => void;
+  /** Called before a delivery that has no lease is republished. */
+  readonly moving?: (tag: DeliveryTag, rank: Rank) => void;
 }
 
 /** The dependencies of `processDelivery`. */
@@ -80,6 +82,7 @@ export async function processDelivery(
       const entered = await driver.enter(ticket, span, isNew);
       ticket.reach(entered.kind === 'acquired' ? 'leased' : 'settling');
       if (entered.kind === 'spill' || entered.kind === 'requeue') {
+        channel.moving?.(delivery.tag, ticket.arrival.rank);
         return await republish(ticket, entered, ack, ctx);
       }
       hadLease = true;

@@ -113,6 +113,7 @@ export async function openSession(
       signal: priority === undefined ? signal : collecting.signal,
       restart: () => void lost(''),
       interrupted: (tag, hadLease, rank) => handBack.interrupted(tag, hadLease, rank),
+      moving: (tag, rank) => handBack.moving(tag, rank),
     };
     let passed: Promise<void> = Promise.resolve();
     const onVerified = (delivery: Delivery) => onDelivery(delivery, channel);
