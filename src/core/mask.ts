@@ -95,18 +95,19 @@ function isNamedSecret({ label, value, isProse }: Match): boolean {
 const hasAssignment = (text: string) => text.includes(':') || text.includes('=');
 
 const SPACE = 0x20;
+const LONG_WORD = 32;
 
-/** Returns a check for `length` consecutive characters without a space. */
-const hasWordOf = (length: number) => (text: string) => {
+/** Whether the text has `LONG_WORD` consecutive characters without a space. */
+function hasLongWord(text: string): boolean {
   // Search each window from its end, so that one space rules out all the characters before it.
-  for (let start = 0; start + length <= text.length;) {
-    let at = start + length - 1;
+  for (let start = 0; start + LONG_WORD <= text.length;) {
+    let at = start + LONG_WORD - 1;
     while (at >= start && text.charCodeAt(at) !== SPACE) at -= 1;
     if (at < start) return true;
     start = at + 1;
   }
   return false;
-};
+}
 
 /** The rules that detect secrets. Exported so that tests can verify each rule's running time and `mayMatch`. */
 export const MASK_RULES: readonly Rule[] = [
@@ -117,6 +118,7 @@ export const MASK_RULES: readonly Rule[] = [
   // The password in a URL. It may contain @ and /, so the last @ before a space ends it.
   {
     pattern: /((?:https?)?:\/\/[^\s:/]{0,256}:)([^\s"'<>]+)/g,
+    mayMatch: hasAssignment,
     decide({ label, value, isProse }) {
       const isPort = isProse && label.startsWith('http') && /^\d{2,5}[/?]/.test(value);
       const end = value.lastIndexOf('@');
@@ -125,11 +127,13 @@ export const MASK_RULES: readonly Rule[] = [
   },
   {
     pattern: /(\bcookie["']?\s{0,20}[:=]\s{0,20}["']?)([^\s"'][^\r\n"']*)/gi,
+    mayMatch: hasAssignment,
     decide: ({ value, isProse }) => !isProse || !value.split(/[ ,]/).every(isName),
   },
   {
     pattern:
       /(authorization[\\"']{0,8}\s{0,20}[:=]\s{0,20}[\\"']{0,8}(?:Bearer|Basic|Digest|Token|ApiKey)\s{1,20})([\w.~+/=:-]+)/gi,
+    mayMatch: hasAssignment,
   },
   {
     pattern: /(\b(?:Bearer|Basic|Digest|Token|ApiKey)\s{1,20})(?!Bearer\s)([\w.~+/=:-]{6,})/gi,
@@ -149,12 +153,17 @@ export const MASK_RULES: readonly Rule[] = [
     decide: isNamedSecret,
   },
   // JSON Web Tokens.
-  { pattern: /()(\beyJ[\w-]+(?:\.[\w.-]{8,})?)/g, decide: ({ value }) => value.includes('.') },
+  {
+    pattern: /()(\beyJ[\w-]+(?:\.[\w.-]{8,})?)/g,
+    mayMatch: (text) => text.includes('J'),
+    decide: ({ value }) => value.includes('.'),
+  },
   // Known prefixes: OpenAI and compatible services, Anthropic, Stripe, Google, Hugging Face, Groq, xAI, Perplexity,
   // Replicate, Fireworks, NVIDIA, Databricks, GitHub, GitLab, Slack, npm, SendGrid and AWS.
   {
     pattern:
       /()(\b(?:(?:sk|pk|rk|whsec)[-_]|AIza|ya29\.|hf_|gsk_|xai-|pplx-|r8_|fw_|nvapi-|dapi|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|npm_|SG\.)[\w.-]{8,})/g,
+    mayMatch: (text) => /[-_]|AIza|ya29|dapi|SG\./.test(text),
     // Keep ordinary names that start with a key prefix: pk_customer_id, npm_config_cache, sk-learn-notes.pdf.
     decide: ({ value }) =>
       !isName(value) ||
@@ -165,16 +174,18 @@ export const MASK_RULES: readonly Rule[] = [
   // They rely on heuristics, because such keys resemble hashes and long IDs.
   {
     pattern: /()((?<!\d)\d{8,10}:[\w-]{30,})/g,
+    mayMatch: hasLongWord,
     decide: ({ value }) => !isName(value),
   },
   {
     pattern: /(\b(?:key|secret)(?: is|:)? )([\w/+-]{32,})/gi,
+    mayMatch: hasLongWord,
     decide: ({ value }) =>
       looksRandom(value) || (/^[a-z\d]+$/i.test(value) && hasLetterAndDigit(value)),
   },
   {
     pattern: /(\/?)(\b\w{32,})/g,
-    mayMatch: hasWordOf(32),
+    mayMatch: hasLongWord,
     decide: ({ label: slash, value, next, isProse }) =>
       !value.includes('_') &&
       !CHILD_ID.test(value + next) &&
@@ -182,13 +193,13 @@ export const MASK_RULES: readonly Rule[] = [
   },
   {
     pattern: /()((?<![\w-])[\w-]{40,})/g,
-    mayMatch: hasWordOf(40),
+    mayMatch: hasLongWord,
     decide: ({ value, next, isProse }) =>
       !isProse && hasLetterAndDigit(value) && !(EXTENSION.test(next) && isName(value)),
   },
   {
     pattern: /()((?<![\w/+])[\w/+]{40,})/g,
-    mayMatch: hasWordOf(40),
+    mayMatch: hasLongWord,
     decide: ({ value, isProse }) =>
       /^[a-z\d/+]{40}$/i.test(value) &&
       (isProse ? looksRandom(value) : [/[a-z]/, /[A-Z]/, /\d/].every((one) => one.test(value))),
@@ -213,8 +224,12 @@ function applyRule({ pattern, decide }: Rule, text: string, isProse: boolean): s
 
 function applyRules(text: string, isProse: boolean): string {
   let masked = truncate(text, MAX_CHARACTERS);
+  /** The quick check that has just failed. The rules that follow and share it need not repeat it. */
+  let failed: Rule['mayMatch'];
   for (const rule of MASK_RULES) {
-    if (rule.mayMatch?.(masked) === false) continue;
+    const { mayMatch } = rule;
+    failed = mayMatch && (mayMatch === failed || !mayMatch(masked)) ? mayMatch : undefined;
+    if (failed) continue;
     // Few texts match, and a failing `search` is cheaper than a failing `replace` with a callback.
     if (masked.search(rule.pattern) >= 0) masked = applyRule(rule, masked, isProse);
   }

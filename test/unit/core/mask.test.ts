@@ -170,12 +170,25 @@ test.each(MASK_RULES.map((rule, index) => [index, rule] as const))(
   },
 );
 
+const MORE_STARTS = [
+  'PWD=',
+  'Cookie=',
+  'authorization:Basic ',
+  'Authorization = Token ',
+  'pk_',
+  'xoxb-',
+];
+
+/** Returns the literal parts of a pattern, so that a key prefix that is added later is tested too. */
+const literalsIn = ({ source }: RegExp) =>
+  new Set(source.replaceAll('\\.', '.').match(/[\w.-]{2,}/g));
+
 test.each(MASK_RULES.flatMap((rule, index) => (rule.mayMatch ? [[index, rule] as const] : [])))(
   'the quick check of masking rule %i accepts every text that its pattern matches',
   (_index, { pattern, mayMatch }) => {
     const matches = (text: string) => text.search(pattern) >= 0;
     // Values of every length include the shortest that the pattern matches.
-    const secrets = [...STARTS, 'PWD=']
+    const secrets = [...STARTS, ...MORE_STARTS, ...literalsIn(pattern)]
       .flatMap((label) =>
         FILLERS.flatMap((filler) =>
           Array.from({ length: 45 }, (_, length) => label + ''.padEnd(length, filler)),
