@@ -40,3 +40,8 @@ describe('the display name of a task', () => {
     expect(readableName(task)).toBe(name);
   });
 });
+
+test.each([1, 18, 19, 21, 200])('a gap of %i spaces does not shorten a title', (gap) => {
+  const rest = 'word '.repeat(40);
+  expect(titleOf({ text: `Dear${' '.repeat(gap)}${rest}` })).toBe(`Dear ${rest.slice(0, 74)}…`);
+});
