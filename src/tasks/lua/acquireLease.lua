@@ -250,8 +250,7 @@ local function acquire_in_turn(key, delivery, is_new, set)
   return reply
 end
 
-local sets = {}
-for i, key in ipairs(KEY.tasks) do sets[i] = aside_of(key) end
+local sets = aside_sets_of(KEY.tasks)
 local decide = redis.pcall('EXISTS', unpack(sets)) == 0 and acquire or acquire_in_turn
 local replies, at, is_met = {}, ARG.deliveries - 1, {}
 local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0

@@ -1,10 +1,12 @@
 -- The set of a key's unstarted tasks that a trigger has republished (see setAside.ts). A member is
 -- `<rank> <due time> <lane>`. All scores are 0, so the members are sorted by rank.
 
--- Returns `Keys.setAside` for the Redis key of a task.
-local function aside_of(key)
-  local tag_end = string.find(key, '}:task:', 1, true)
-  return string.sub(key, 1, tag_end) .. ':aside' .. string.sub(key, tag_end + 6)
+-- Returns `Keys.setAside` for each Redis key of a task. The tasks must belong to one queue.
+local function aside_sets_of(keys)
+  local tag_end = string.find(keys[1], '}:task:', 1, true)
+  local sets, prefix = {}, string.sub(keys[1], 1, tag_end) .. ':aside'
+  for i = 1, #keys do sets[i] = prefix .. string.sub(keys[i], tag_end + 6) end
+  return sets
 end
 
 -- Returns the due time and the lane of a member.
