@@ -1,5 +1,5 @@
 import { evaluate } from './rabbitMqConsole';
-import { newVhost, vhostUrl, type RabbitMqNode } from './rabbitMqNode';
+import { deleteVhost, newVhost, vhostUrl, type RabbitMqNode } from './rabbitMqNode';
 
 const inUse = new Set<number>();
 
@@ -17,8 +17,11 @@ export async function borrowVhost(node: RabbitMqNode): Promise<BorrowedVhost> {
   while (inUse.has(index)) index += 1;
   inUse.add(index);
   const name = `test-worker-${process.env.JEST_WORKER_ID ?? 1}-${index}`;
-  if (await exists(node, name)) await evaluate(node.consolePort, clearing(name));
-  else await newVhost(node, name);
+  if (!(await exists(node, name))) await newVhost(node, name);
+  else if ((await evaluate(node.consolePort, clearing(name))) !== '0') {
+    await deleteVhost(node, vhostUrl(node, name));
+    await newVhost(node, name);
+  }
   return { url: vhostUrl(node, name), giveBack: () => void inUse.delete(index) };
 }
 
@@ -33,6 +36,9 @@ const exists = async (node: RabbitMqNode, vhost: string) =>
  * 3. Purge the undeliverable queue, which receives any messages that expired in the meantime.
  *
  * A purge misses messages that are moving between queues, so steps 2 and 3 repeat until they find nothing.
+ *
+ * The code returns the number of messages that remain. A purge cannot remove an expired message that its destination
+ * has not confirmed, and RabbitMQ would resend it three minutes later, during another test.
  */
 const clearing = (vhost: string) => `
   VHost = <<"${vhost}">>,
@@ -58,4 +64,7 @@ const clearing = (vhost: string) => `
     fun(Queue) -> NameOf(amqqueue:get_name(Queue)) =:= <<"swarm.undeliverable">> end, lists:sort(ByName, Kept)),
   Purge = fun() -> lists:sum([element(2, {ok, _} = rabbit_amqqueue:purge(Queue)) || Queue <- Delays ++ Last]) end,
   Empty = fun Again() -> case Purge() of 0 -> ok; _ -> timer:sleep(50), Again() end end,
-  Empty()`;
+  Empty(),
+  Held = fun(Queue) ->
+    {ok, {_, Count}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:query_messages_total/1), Count end,
+  lists:sum([Held(Queue) || Queue <- Delays, amqqueue:get_type(Queue) =:= rabbit_quorum_queue])`;
