@@ -1,12 +1,14 @@
 import type { GetMessage } from 'amqplib';
 
+import { SettlementPublisher } from '../../../src/consumer/settlement/settlementPublisher';
+import { ClosedError } from '../../../src/core/retryWhileUnavailable';
 import { HEADER } from '../../../src/domain/names';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { dispatchAll } from '../../support/dispatchAll';
 import { failure } from '../../support/failingRuns';
 import { until } from '../../support/until';
 import { settingsOf, type TriggerOptions, worldForEachTest } from '../../support/world';
-import { backlogsOf, GatedHost, named, requeuesOf } from './backlogs';
+import { backlogsOf, CAPACITY, GatedHost, named, requeuesOf } from './backlogs';
 import { startKillableProcess } from './crashes/killableProcess';
 
 /* With one trigger, the updates of a key run in the order in which they were sent. */
@@ -18,6 +20,8 @@ const { tasks, updates, inLane, declare } = backlogsOf(world);
 const HOUR_MS = 3_600_000;
 const FOR_KEY = { waitsFor: 'key' } as const;
 const USUAL = { prefetch: 5, queueId: 'q', drainMs: 0 };
+/** As many deliveries as the trigger takes from the task queue. All updates but the first two then move to a lane. */
+const FULL = USUAL.prefetch + CAPACITY;
 const EXISTING = { topology: { queue: 'work', mode: 'use_existing' } } as const;
 
 async function start(options: TriggerOptions = {}, host = new GatedHost()) {
@@ -74,6 +78,32 @@ describe('updates keep their order when RabbitMQ returns them in reverse', () =>
       await reverse('work', 20);
       const { host } = await start({}, new GatedHost().release());
       expect(await host.ran('k', 19)).toEqual(named('k', 19, 1));
+    },
+  );
+
+  test.each<[Sender, TriggerOptions, number]>([
+    ['plain AMQP', {}, FULL - 2],
+    ['AMQP with timestamps', {}, FULL - 2],
+    ['plain AMQP', { lanes: 2 }, FULL],
+  ])(
+    'after a clean restart while publishes are blocked (%s, %j)',
+    async (sender, options, moves) => {
+      let unblock: (error: Error) => void = () => undefined;
+      const blocked = new Promise<void>((_resolve, reject) => (unblock = reject));
+      const move = jest.spyOn(SettlementPublisher.prototype, 'move').mockReturnValue(blocked);
+      const first = await start(options);
+      try {
+        await SENDERS[sender](named('k', FULL));
+        await until('the moves', async () => move.mock.calls.length >= moves);
+        await first.close();
+      } finally {
+        move.mockRestore();
+        unblock(new ClosedError('closed'));
+      }
+      const ran = first.host.release().order.length;
+      await reverse('work', FULL);
+      const { host } = await start(options, new GatedHost().release());
+      expect(await host.ran('k', FULL - ran)).toEqual(named('k', FULL - ran, ran));
     },
   );
 
