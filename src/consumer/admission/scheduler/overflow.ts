@@ -41,6 +41,8 @@ class Lane {
   group: string | undefined;
   /** The rank of the last message that was read. Before the first read, that of the first message. */
   front: Rank | undefined;
+  /** The highest rank that this process has moved to the lane since it was last empty. */
+  back: Rank = '';
   /** The result of the last read. Undefined if the lane was empty. */
   last: LaneHead | undefined;
   /** The earliest time at which a search may read the next message. See `SEARCH_ROUND_MS`. */
@@ -151,7 +153,9 @@ export class Overflow<E extends Entry> {
 
   moves(entry: E, to: string): void {
     const lane = this.laneNamed(to);
-    lane.front ??= entry.arrival.rank;
+    const { rank } = entry.arrival;
+    lane.front ??= rank;
+    if (rank > lane.back) lane.back = rank;
     this.moving.set(entry, lane);
   }
 
@@ -247,6 +251,7 @@ export class Overflow<E extends Entry> {
     // An empty reply does not free the lane if a message may have entered it after the read.
     if (!head && (lane.wasFilled || [...this.moving.values()].includes(lane))) return;
     lane.front = head?.rank;
+    if (!head) lane.back = '';
     this.assign(lane, head && (lane.group ?? head.group));
   }
 
@@ -313,12 +318,15 @@ export class Overflow<E extends Entry> {
     const entries = this.groups.get(group) ?? [];
     const isSearched = lane && entries.some(({ seeks }) => seeks === lane.name);
     const movable = entries.filter((entry) => {
-      const { keyGroup, waitedIn, isRetry } = entry.arrival;
+      const { keyGroup, waitedIn, isRetry, rank } = entry.arrival;
       if (entry.step !== 'in_line' || !this.counted.has(entry)) return false;
       // The next task of a key stays, because all others wait for it.
       const isFollower = entry.waitsFor === 'key' && !this.lines.isNextOfKey(entry);
       if (group === keyGroup && !isFollower) return false;
-      return !lane || isSearched || isRetry || (waitedIn !== group && isBehind(entry, lane));
+      if (!lane || isSearched || isRetry) return true;
+      // A tenant's task must not move behind a later one. Only the order of a key is restored by a search.
+      if (group !== keyGroup && rank < lane.back) return false;
+      return waitedIn !== group && isBehind(entry, lane);
     });
     // During a search, move only the latest task. The earlier tasks will run soon, and would need another search.
     return isSearched ? movable.slice(-1) : movable;
