@@ -6,7 +6,6 @@ import { repository } from './setup/places.mjs';
 import { endWith } from './setup/tool.mjs';
 
 const BENCHES = [
-  'host',
   'agents',
   'webhook',
   'intake',
@@ -28,6 +27,7 @@ const CHAOS = ['chaos', '--tasks', '390', '--short'];
  */
 const COMMANDS = {
   ...Object.fromEntries(BENCHES.map((name) => [name, ['bench', name]])),
+  host: ['bench', 'host', '--messages', '700', '--batched', '7000', '--rounds', '9'],
   engine: ENGINE,
   engineData: [...ENGINE, '--data', '500'],
   chaos: CHAOS,
