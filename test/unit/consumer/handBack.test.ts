@@ -22,7 +22,7 @@ const PROMPT = { cancel: after(0), pull: after(0), isUnwinding: () => false, isM
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
-test.each([
+test.each<[string, Partial<typeof PROMPT>]>([
   ['another delivery waits for a blocked publish', { isUnwinding: () => true }],
   ['its own move is blocked', { isUnwinding: () => true, isMoving: true }],
   ['cancelling the consumers times out', { cancel: after(3000) }],
