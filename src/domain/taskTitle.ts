@@ -101,7 +101,8 @@ const IRREGULAR_SPACE = /\s{2,}|[^\S ]/g;
 
 function toLine(text: string): string {
   const masked = maskProse(text.slice(0, MAX_MASKED));
-  // Normalising the spaces is slow, so try only the start of the text first. `shorten` looks two characters ahead.
+  // Normalising the spaces is slow, so try only the start of the text first. The start is enough if it still
+  // covers the title and the next two characters, which `shorten` reads to avoid splitting a grapheme.
   const start = masked.slice(0, MAX_TITLE + 20).replace(IRREGULAR_SPACE, ' ');
   const line = start.length > MAX_TITLE + 2 ? start : masked.replace(IRREGULAR_SPACE, ' ');
   return replaceControls(shorten(line, MAX_TITLE));

@@ -347,7 +347,8 @@ export class Overflow<E extends Entry> {
         (entry) =>
           (entry.step === 'in_line' || entry.step === 'watching_lease') &&
           this.counted.has(entry) &&
-          // Keep an entry that other tasks wait for. They could fill the backlog, and it would be deferred on every return.
+          // Never defer a task while later tasks with its key wait for it. If those tasks filled the backlog, this task
+          // would be deferred each time that it came back, and none of them would run.
           !this.lines.isAwaited(entry) &&
           (isStalled || entry.waitsFor !== 'key'),
       );
