@@ -1,5 +1,5 @@
 import { sha256 } from '../core/json';
-import { ClosedError, closeWithTimeout, sleep, withTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
 import { type Delivery, type DeliveryTag, type Rank, wasReturned } from '../domain/message';
 import type { ConsumerSettings } from '../domain/settings';
@@ -131,9 +131,7 @@ export class HandBack {
     const returns = ({ delivery: { tag } }: Held) =>
       !this.options.isInFlight(tag) || this.ranks.has(tag);
     const note = async () => {
-      await withTimeout(COLLECT_MS, collect(), () => new ClosedError('no answer')).catch(
-        () => undefined,
-      );
+      await closeWithTimeout(collect(), COLLECT_MS);
       await this.saveNotes(channels.flatMap(({ held }) => held.filter(returns)));
     };
     await Promise.all([canceled, closeWithTimeout(note())]);

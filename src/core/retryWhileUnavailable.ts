@@ -72,9 +72,9 @@ export async function retryWhileUnavailable<T>(
 /** Timeout for closing, in ms. amqplib's `close()` never settles if the connection dies before the server replies. */
 const CLOSE_MS = 3000;
 
-/** Waits up to `CLOSE_MS` for a `close()` call to finish, and ignores any error. */
-export async function closeWithTimeout(closing: Promise<unknown>): Promise<void> {
-  await withTimeout(CLOSE_MS, closing, () => new ClosedError('no answer')).catch(() => undefined);
+/** Waits up to `ms` for a `close()` call to finish, and ignores any error. */
+export async function closeWithTimeout(closing: Promise<unknown>, ms = CLOSE_MS): Promise<void> {
+  await withTimeout(ms, closing, () => new ClosedError('no answer')).catch(() => undefined);
 }
 
 /** Returns the result of `operation`, or rejects with the error created by `late` if it takes longer than `ms`. */
