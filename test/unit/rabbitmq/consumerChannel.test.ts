@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 
 import fc from 'fast-check';
 
-import { Acks } from '../../../src/rabbitmq/consumerChannel';
+import { Acks } from '../../../src/rabbitmq/acks';
 
 /**
  * Models RabbitMQ's set of unacked deliveries on a channel. Acking an unknown delivery tag throws, because RabbitMQ
