@@ -3,7 +3,7 @@ import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
 import { type Delivery, type DeliveryTag, type Rank, wasReturned } from '../domain/message';
 import type { ConsumerSettings } from '../domain/settings';
-import { carriesRank, rankOf } from '../messages/rank';
+import { carriesRank, rankAsNew } from '../messages/rank';
 import type { Held } from '../rabbitmq/acks';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { RedisClient } from '../redis/client';
@@ -15,7 +15,8 @@ import { lua } from '../redis/scriptTypes';
  * consumer timeout. Simply closing the channels would not work: running tasks still need to ack, and RabbitMQ would
  * requeue the other deliveries out of order. Instead, the consumer:
  *
- * 1. fetches any messages that RabbitMQ has already requeued, so that they cannot overtake the deliveries it holds;
+ * 1. fetches any messages that RabbitMQ has already requeued, so that they cannot overtake the deliveries it holds.
+ *    A quorum queue requeues the messages that were in transit when their consumer was cancelled;
  * 2. stores a note in Redis on how far each unstarted delivery had progressed;
  * 3. requeues the unstarted deliveries in order, and closes each channel once its last task is settled.
  *
@@ -86,14 +87,6 @@ export class HandBack {
     this.interrupted(tag, true, rank);
   }
 
-  /**
-   * Waits briefly for messages in transit to arrive before the AMQP consumers are cancelled. Skips the wait for a queue
-   * that the trigger declared itself, where `takeReturned` can fetch such messages after the cancellation.
-   */
-  async beforeCancel(): Promise<void> {
-    if (!this.canRequeue(this.options.settings.topology.queue)) await sleep(POLL_MS);
-  }
-
   /** Requeues the unstarted deliveries on `channels`, whose consumers must already have been cancelled. */
   async drain(channels: readonly ConsumerChannel[]): Promise<void> {
     for (const channel of channels) this.draining.add(channel);
@@ -114,26 +107,19 @@ export class HandBack {
    * unstarted deliveries, because their order could not be restored from the messages alone.
    */
   async shutDown(channels: readonly ConsumerChannel[], cancel: () => Promise<void>): Promise<void> {
-    const needsNote = ({ delivery }: Held) =>
-      !carriesRank(delivery) || delivery.properties.messageId === undefined;
-    const isNeeded = channels.some(({ held, lastPushed }) =>
-      [lastPushed ?? [], held].flat().some(needsNote),
-    );
-    if (!isNeeded || channels.every(({ held }) => held.length === 0)) return await cancel();
-    const receiving = channels.filter(({ isFull }) => !isFull);
-    if (receiving.length > 0) await this.beforeCancel();
+    const held = () => channels.flatMap((channel) => channel.held);
     const canceled = cancel();
     const collect = async () => {
       await canceled;
-      for (const channel of receiving) await this.takeReturned(channel);
-      await this.unwound();
+      for (const channel of channels) if (channel.mayHaveMissed) await this.takeReturned(channel);
+      if (held().some(needsNote)) await this.unwound();
     };
     // A delivery that is still being moved returns to the queue too, unless RabbitMQ confirms the move in time.
     const returns = ({ delivery: { tag } }: Held) =>
       !this.options.isInFlight(tag) || this.ranks.has(tag);
     const note = async () => {
       await closeWithTimeout(collect(), COLLECT_MS);
-      await this.saveNotes(channels.flatMap(({ held }) => held.filter(returns)));
+      if (held().some(needsNote)) await this.saveNotes(held().filter(returns));
     };
     await Promise.all([canceled, closeWithTimeout(note())]);
   }
@@ -180,7 +166,7 @@ export class HandBack {
    * Whether deliveries can safely be requeued in order with a nack. True for internal queues, and for a task queue that
    * the trigger declared. Any other queue may have unsuitable settings:
    *
-   * - With a single active consumer, it rejects the `basic.get` in `takeReturned`.
+   * - With a single active consumer, it rejects `basic.get`.
    * - Without a delivery limit, it puts nacked messages at the back.
    *
    * If the result is false, the consumer returns the deliveries by closing the channel.
@@ -199,21 +185,28 @@ export class HandBack {
     return channel.held.filter(({ delivery }) => !this.options.isInFlight(delivery.tag));
   }
 
+  /** Fetches the messages that RabbitMQ has requeued, and marks those that were only in transit as `NEW`. */
   private async takeReturned(channel: ConsumerChannel): Promise<void> {
-    const { lastPushed } = channel;
-    const queues = [lastPushed ?? [], channel.held].flat().map(({ queue }) => queue);
-    for (const queue of new Set(queues.filter((one) => this.canRequeue(one)))) {
-      // Fetch the messages that RabbitMQ has requeued. If they were only in transit when we cancelled the consumer,
-      // mark them as `NEW`.
-      //
-      // The channel's last delivery tells us whether that is the case. RabbitMQ delivers requeued messages first. So if
-      // the last delivery was a new message, the queue held no requeued messages before we cancelled.
-      const wereInFlight = lastPushed !== undefined && !wasReturned(lastPushed.delivery);
-      for (let taken = 0; taken < MAX_TAKEN; taken += 1) {
-        const delivery = await channel.pull(queue);
-        if (!delivery || !wasReturned(delivery)) break;
-        if (wereInFlight) this.progress.set(delivery.tag, NEW);
+    const { subscribedTo, held, mayHaveMissed } = channel;
+    const queues = subscribedTo === undefined ? held.map(({ queue }) => queue) : [subscribedTo];
+    for (const queue of new Set(queues)) {
+      if (!mayHaveMissed && !this.canRequeue(queue)) continue;
+      for await (const { tag } of this.returnedTo(queue, channel)) {
+        if (mayHaveMissed) this.progress.set(tag, NEW);
       }
+    }
+  }
+
+  /** Fetches messages until one is new or the queue is empty, and yields the requeued ones. */
+  private async *returnedTo(queue: string, channel: ConsumerChannel): AsyncGenerator<Delivery> {
+    for (let taken = 0; taken < MAX_TAKEN;) {
+      // A temporary consumer is slow to set up, so each one takes twice as many messages as the last.
+      const deliveries = this.canRequeue(queue)
+        ? [(await channel.pull(queue)) ?? []].flat()
+        : await channel.takeReady(taken + 1);
+      yield* deliveries.filter(wasReturned);
+      if (deliveries.length === 0 || !deliveries.every(wasReturned)) return;
+      taken += deliveries.length;
     }
   }
 
@@ -228,8 +221,8 @@ export class HandBack {
     for (const { delivery } of unstarted) {
       const name = nameOf(delivery);
       const progress = this.progressOf(delivery);
-      const rank =
-        this.ranks.get(delivery.tag) ?? rankOf({ ...delivery, redelivered: progress !== NEW });
+      // A delivery without a rank arrived after those that have one.
+      const rank = this.ranks.get(delivery.tag) ?? rankAsNew(delivery);
       notes.set(name, (notes.get(name) ?? '') + progress);
       notes.set(ranksField(name), `${notes.get(ranksField(name)) ?? ''} ${rank}`.trimStart());
     }
@@ -262,6 +255,9 @@ export class HandBack {
     this.draining.delete(channel);
   }
 }
+
+const needsNote = ({ delivery }: Held): boolean =>
+  !carriesRank(delivery) || delivery.properties.messageId === undefined;
 
 /** Names the field with the ranks for a note, one for each progress code. */
 const ranksField = (name: string): string => `${name}:ranks`;

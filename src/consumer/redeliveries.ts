@@ -1,17 +1,15 @@
 import { Alarm } from '../core/alarm';
 import { sleep } from '../core/retryWhileUnavailable';
 import { type Delivery, wasReturned } from '../domain/message';
-import { rankOf } from '../messages/rank';
+import { rankAsNew, rankOf } from '../messages/rank';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
 
-/** How long a message that has left its queue may take to arrive. */
-export const TRANSIT_MS = 50;
 /** How long to wait for a message that is ready. Another consumer may get it instead. */
 const PATIENCE_MS = 1000;
 
 type Channel = Pick<
   ConsumerChannel,
-  'depth' | 'isFull' | 'capacity' | 'takeOneMore' | 'renewCredit'
+  'depth' | 'isFull' | 'mayHaveMissed' | 'capacity' | 'takeOneMore' | 'renewCredit'
 >;
 
 export interface RedeliveriesOptions {
@@ -19,6 +17,8 @@ export interface RedeliveriesOptions {
   readonly maxHeld: number;
   /** Whether the queue may have `x-single-active-consumer`, so that a second consumer would receive nothing. */
   readonly isExclusive: boolean;
+  /** Whether every task is moved to a lane queue. A returned message is then later than the tasks in the lanes. */
+  readonly isForwarded: boolean;
   readonly transitMs: number;
   readonly signal: AbortSignal;
   readonly pass: (delivery: Delivery) => void;
@@ -29,6 +29,8 @@ interface Collection {
   readonly deliveries: Delivery[];
   /** Resolves when the consumer that was last cancelled is gone. */
   cancel?: Promise<unknown>;
+  /** Whether the returned messages were only in transit to a cancelled consumer. */
+  wereInTransit?: boolean | undefined;
   exceedsPrefetch: boolean;
 }
 
@@ -71,7 +73,8 @@ export class Redeliveries {
 
   private open(): Collection {
     if (this.collection) return this.collection;
-    this.collection = { deliveries: [], exceedsPrefetch: false };
+    const wereInTransit = this.channel?.mayHaveMissed;
+    this.collection = { deliveries: [], wereInTransit, exceedsPrefetch: false };
     queueMicrotask(() => void this.collect());
     return this.collection;
   }
@@ -87,7 +90,7 @@ export class Redeliveries {
     }
     if (!this.isOpen(collection)) return;
     this.collection = undefined;
-    inOrder(collection).forEach(this.options.pass);
+    inOrder(collection, this.options.isForwarded).forEach(this.options.pass);
   }
 
   private isOpen(collection: Collection): boolean {
@@ -139,12 +142,15 @@ export class Redeliveries {
 }
 
 /** Sorts the deliveries up to the last returned one. Those after it are in the order of the queue. */
-function inOrder({ deliveries, cancel, exceedsPrefetch }: Collection): Delivery[] {
+function inOrder(
+  { deliveries, cancel, wereInTransit, exceedsPrefetch }: Collection,
+  isForwarded: boolean,
+): Delivery[] {
   const ranked = deliveries.map((delivery) => ({
     ...delivery,
     exceedsPrefetch,
     // A message that was only on its way to a cancelled consumer is as new as those around it.
-    rank: rankOf(cancel ? { ...delivery, redelivered: false } : delivery),
+    rank: cancel || wereInTransit || isForwarded ? rankAsNew(delivery) : rankOf(delivery),
   }));
   const later = ranked.splice(deliveries.findLastIndex(wasReturned) + 1);
   return [

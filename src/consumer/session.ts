@@ -4,12 +4,12 @@ import { messageOf } from '../core/errors';
 import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
 import type { Delivery } from '../domain/message';
 import type { Model } from '../rabbitmq/connection';
-import { ConsumerChannel } from '../rabbitmq/consumerChannel';
+import { ConsumerChannel, TRANSIT_MS } from '../rabbitmq/consumerChannel';
 import { MAX_CAPACITY } from './admission/scheduler/overflow';
 import type { SessionChannel } from './deliveries';
 import type { TenantRouter } from './prefetch/fairQueues';
 import { maxUnackedFor } from './readAhead';
-import { Redeliveries, TRANSIT_MS } from './redeliveries';
+import { Redeliveries } from './redeliveries';
 import {
   createSpillLanes,
   type Open,
@@ -66,7 +66,7 @@ export async function openSession(
   options: SessionOptions,
   closing: AbortSignal,
 ): Promise<ConsumerSession> {
-  const { ctx, router, consumerTimeoutMs } = options;
+  const { ctx, router, consumerTimeoutMs, transitMs = TRANSIT_MS } = options;
   const { autoPrefetch, driver, deliveries, controls, handBack } = ctx;
   const { topology } = ctx.settings;
   if (!controls.isPaused) await handBack.prepare();
@@ -126,7 +126,8 @@ export async function openSession(
           // The previous trigger may have had the largest backlog.
           maxHeld: maxUnackedFor(ctx.settings.prefetch, MAX_CAPACITY),
           isExclusive: topology.mode !== 'declare',
-          transitMs: options.transitMs ?? TRANSIT_MS,
+          isForwarded: router.lanes > 0 || options.hasTaskLane,
+          transitMs,
           signal,
           pass,
         })
@@ -136,6 +137,7 @@ export async function openSession(
       prefetch,
       consumerTimeoutMs,
       priority,
+      transitMs,
       onDelivery: redeliveries ? (delivery) => redeliveries.receive(delivery) : pass,
       onCanceling: (cancel) => redeliveries?.canceling(cancel),
       restore: (delivery) => handBack.restore(delivery),
@@ -174,7 +176,7 @@ export async function openSession(
   controls.onChange(async () => {
     isPausing = true;
     stopped.abort();
-    const canceled = opening.then(() => handBack.beforeCancel()).then(cancel, () => undefined);
+    const canceled = opening.then(cancel, () => undefined);
     void canceled.then(() => handBack.drain(opened)).then(() => end(''));
     await closeWithTimeout(canceled);
   }, signal);

@@ -45,6 +45,9 @@ export function rankOf(delivery: Delivery): Rank {
   return rankAt(Math.min(currentTime(), (sentAt ?? Infinity) + 999));
 }
 
+/** Ranks a message that is known to follow all waiting tasks, even if RabbitMQ has flagged it as redelivered. */
+export const rankAsNew = (delivery: Delivery): Rank => rankOf({ ...delivery, redelivered: false });
+
 /**
  * Ranks the tasks of one trigger. A message without an order number may be ranked later than it was sent. If a message
  * with the same key and an order number follows it in the queue, the rank of that message is raised.

@@ -20,6 +20,7 @@ export class Acks {
     { readonly at: number; readonly consumer?: string; readonly held?: Held }
   >();
   private pending: number[] = [];
+  private withheld: Set<number> | undefined;
 
   /** @param send sends an ack frame; if `upTo` is true, it also acks every earlier delivery on the channel */
   constructor(private readonly send: (tag: number, upTo: boolean) => void) {}
@@ -29,7 +30,9 @@ export class Acks {
   }
 
   get held(): Held[] {
-    return [...this.unacked.values()].flatMap(({ held }) => held ?? []);
+    return [...this.unacked].flatMap(([tag, { held }]) =>
+      held && !this.withheld?.has(tag) ? held : [],
+    );
   }
 
   forget(tag: number): void {
@@ -49,8 +52,23 @@ export class Acks {
 
   /** Queues an ack. Repeated calls are ignored, because RabbitMQ closes the channel (406) on a duplicate ack. */
   ack(tag: number): void {
+    if (this.withheld) return void this.withheld.add(tag);
     if (!this.unacked.delete(tag)) return;
     if (this.pending.push(tag) === 1) process.nextTick(() => this.flush());
+  }
+
+  /** Delays further acks until `release`. Their deliveries still count toward the prefetch. */
+  withhold(): void {
+    this.flush();
+    this.withheld ??= new Set();
+  }
+
+  /** Sends all acks, including those that were withheld. */
+  release(): void {
+    const { withheld = [] } = this;
+    this.withheld = undefined;
+    for (const tag of withheld) this.ack(tag);
+    this.flush();
   }
 
   /** Stops tracking all unacked deliveries, and returns their tags in delivery order. */

@@ -1,8 +1,9 @@
 import type { Channel, ChannelModel, ConsumeMessage, Message } from 'amqplib';
 
+import { Alarm } from '../core/alarm';
 import { messageOf } from '../core/errors';
 import { stringIn } from '../core/fields';
-import { type Ack, type Delivery, type Headers, MAX_TEXT } from '../domain/message';
+import { type Ack, type Delivery, type Headers, MAX_TEXT, wasReturned } from '../domain/message';
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { sha256 } from '../core/json';
 import { Acks, type Held } from './acks';
@@ -53,16 +54,29 @@ export interface ConsumerChannelOptions {
   readonly consumerTimeoutMs: number | undefined;
   /** The consumer priority (default 0). A consumer only gets messages while all higher-priority consumers are full. */
   readonly priority?: number | undefined;
+  /** Defaults to `TRANSIT_MS`. */
+  readonly transitMs?: number | undefined;
   onDelivery(delivery: Delivery): void;
   /** A hook that can transform a redelivered message before it is processed, whether it was pushed or pulled. */
   restore?(delivery: Delivery): Delivery;
-  /** Called when `resize` cancels a consumer to which messages may be in transit. */
+  /** Called on cancelling a consumer to which messages may be in transit. */
   onCanceling?(cancel: Promise<unknown>): void;
   /** Called when RabbitMQ cancels the consumer. The channel stays open. */
   onCanceled(reason: string): void;
   /** Called when the channel closes unexpectedly. `error` is undefined if the connection was lost. */
   onLost(error: Error | undefined): void;
 }
+
+interface Subscription {
+  readonly tag: string;
+  readonly prefetch: number;
+  readonly priority: number | undefined;
+}
+
+/** How long a message that has left its queue may take to arrive. */
+export const TRANSIT_MS = 50;
+/** How long to wait for ready messages, as a multiple of the transit time. Another consumer may get them instead. */
+const PATIENCE = 5;
 
 const TIMEOUT = 'x-consumer-timeout';
 /** Hosted brokers limit the number of consumers per channel, and close the whole connection if it is exceeded. */
@@ -87,9 +101,10 @@ let epochs = 0;
 export class ConsumerChannel {
   readonly epoch = ++epochs;
   /** The active consumers on this channel. A cancelled consumer's deliveries stay unacked on the channel. */
-  private readonly consumers: { readonly tag: string; readonly prefetch: number }[] = [];
-  /** The most recent delivery that RabbitMQ pushed to a consumer, as opposed to a message fetched with `pull`. */
-  lastPushed: Held | undefined;
+  private readonly consumers: Subscription[] = [];
+  /** Whether the front of the queue may have messages that were in transit to a cancelled consumer of this channel. */
+  mayHaveMissed = false;
+  private readonly arrival = new Alarm();
   private open = true;
   private isCanceled = false;
   private registrations = 0;
@@ -137,12 +152,12 @@ export class ConsumerChannel {
   /** Whether the oldest consumer has reached its prefetch limit, so that no delivery can be in transit to it. */
   get isSaturated(): boolean {
     const [oldest] = this.consumers;
-    return oldest !== undefined && this.acks.countOf(oldest.tag) >= oldest.prefetch;
+    return oldest !== undefined && !this.hasCredit(oldest);
   }
 
   /** Whether no consumer can receive another delivery. */
   get isFull(): boolean {
-    return this.consumers.every(({ tag, prefetch }) => this.acks.countOf(tag) >= prefetch);
+    return !this.consumers.some(this.hasCredit);
   }
 
   /** The unacked deliveries, in delivery order. They are only tracked if the `restore` option is set. */
@@ -150,9 +165,21 @@ export class ConsumerChannel {
     return this.open ? this.acks.held : [];
   }
 
+  /** The queue that the channel has subscribed to, if any. */
+  get subscribedTo(): string | undefined {
+    return this.registrations > 0 ? this.options.queue : undefined;
+  }
+
   /** Sets the listener that is called after each `onDelivery`. */
   afterDelivery(listener: () => void): void {
     this.deliveryListener = listener;
+  }
+
+  private readonly hasCredit = ({ tag, prefetch }: Subscription): boolean =>
+    this.acks.countOf(tag) < prefetch;
+
+  private get transitMs(): number {
+    return this.options.transitMs ?? TRANSIT_MS;
   }
 
   private get prefetch(): number {
@@ -163,7 +190,7 @@ export class ConsumerChannel {
    * Changes the channel's total prefetch by adding or cancelling consumers. A quorum queue cannot change the prefetch
    * of an existing consumer.
    *
-   * - An increase adds a consumer. At `MAX_CONSUMERS`, the consumer with the smallest prefetch is cancelled first.
+   * - An increase adds a consumer. At `MAX_CONSUMERS`, a small one is cancelled first.
    * - A decrease cancels the newest consumers.
    *
    * A cancelled consumer's deliveries stay unacked, so the channel may hold more than `prefetch` deliveries.
@@ -199,34 +226,79 @@ export class ConsumerChannel {
 
   private async setPrefetch(prefetch: number, maxUnacked = Infinity): Promise<void> {
     const { consumers } = this;
-    while (this.prefetch > prefetch) await this.cancelOne(consumers.length - 1);
+    await this.cancelInOrder(() => (this.prefetch > prefetch ? consumers.at(-1) : undefined));
     if (this.prefetch === prefetch || this.capacity >= maxUnacked) return;
-    if (consumers.length >= MAX_CONSUMERS) {
-      const sizes = consumers.map((consumer) => consumer.prefetch);
-      await this.cancelOne(sizes.indexOf(Math.min(...sizes)));
-    }
+    await this.cancelInOrder(() => {
+      if (consumers.length < MAX_CONSUMERS) return undefined;
+      const candidates = consumers.filter(
+        (one) => one === consumers.at(-1) || !this.hasCredit(one),
+      );
+      return candidates.sort((one, other) => one.prefetch - other.prefetch)[0];
+    });
     const more = Math.min(prefetch - this.prefetch, maxUnacked - this.capacity);
     if (more > 0 && this.open && !this.isCanceled) await this.register(more);
   }
 
-  private async cancelOne(index: number): Promise<void> {
-    for (const { tag, prefetch } of this.consumers.splice(index, 1)) {
-      const cancel = this.channel.cancel(tag);
-      if (this.acks.countOf(tag) < prefetch) this.options.onCanceling?.(cancel);
-      await cancel;
+  /**
+   * Cancels consumers without reordering the queue. A quorum queue takes back the messages that are in transit to a
+   * cancelled consumer. No later message may be delivered until they are back:
+   *
+   * - Acks are withheld, so a full consumer stays full. Nothing is in transit to it.
+   * - If messages are ready, the consumers first get time to become full.
+   * - Older consumers have higher priority, so the newest one only gets a message when all others are full.
+   *
+   * @param next returns the next consumer to cancel, which must be full or the newest
+   */
+  private async cancelInOrder(next: () => Subscription | undefined): Promise<void> {
+    if (!next()) return;
+    this.acks.withhold();
+    try {
+      if (!this.isFull && (await this.depth()) > 0) await this.awaitDeliveries(() => this.isFull);
+      let hadCredit = false;
+      for (let consumer = next(); consumer; consumer = next()) {
+        this.consumers.splice(this.consumers.indexOf(consumer), 1);
+        const cancel = this.channel.cancel(consumer.tag);
+        if (this.hasCredit(consumer)) this.options.onCanceling?.(cancel);
+        await cancel;
+        hadCredit ||= this.hasCredit(consumer);
+      }
+      this.mayHaveMissed ||= hadCredit;
+      if (hadCredit && this.transitMs > 0) await sleep(this.transitMs);
+    } finally {
+      this.acks.release();
     }
   }
 
+  private async awaitDeliveries(haveArrived: () => boolean): Promise<void> {
+    const until = performance.now() + PATIENCE * this.transitMs;
+    while (!haveArrived() && performance.now() < until) await this.arrival.woken(until);
+  }
+
   private async register(prefetch: number): Promise<void> {
-    const { queue, consumerTimeoutMs, priority, onDelivery, onCanceled } = this.options;
+    const newest = this.consumers.at(-1);
+    const priority = this.options.priority ?? (newest && (newest.priority ?? 0) - 1);
+    const tag = await this.subscribe(prefetch, priority, (delivery) => {
+      if (!wasReturned(delivery)) this.mayHaveMissed = false;
+      this.options.onDelivery(delivery);
+      this.deliveryListener?.();
+    });
+    this.consumers.push({ tag, prefetch, priority });
+  }
+
+  /** @returns the consumer tag */
+  private async subscribe(
+    prefetch: number,
+    priority: number | undefined,
+    receive: (delivery: Delivery) => void,
+  ): Promise<string> {
+    const { queue, consumerTimeoutMs, onCanceled } = this.options;
     await this.channel.prefetch(prefetch);
     const { consumerTag } = await this.channel.consume(
       queue,
       (message) => {
         if (!message) return onCanceled(this.whyCanceled());
-        this.lastPushed = this.hold(message, queue);
-        onDelivery(this.lastPushed.delivery);
-        this.deliveryListener?.();
+        receive(this.hold(message, queue).delivery);
+        this.arrival.wake();
       },
       {
         // Use sequential consumer tags. When a channel closes, RabbitMQ 3 requeues its deliveries by consumer, in tag
@@ -239,8 +311,7 @@ export class ConsumerChannel {
         }),
       },
     );
-    this.consumers.push({ tag: consumerTag, prefetch });
-    if (this.isCanceled) await this.cancel();
+    return consumerTag;
   }
 
   /**
@@ -258,6 +329,22 @@ export class ConsumerChannel {
   async pull(queue: string): Promise<Delivery | undefined> {
     const message = await this.channel.get(queue, { noAck: false });
     return message ? this.hold(message, queue).delivery : undefined;
+  }
+
+  /**
+   * Fetches up to `limit` ready messages through a temporary consumer, which also works on a queue that rejects
+   * `basic.get`. That consumer is cancelled when it is full, so no message is then in transit to it.
+   */
+  async takeReady(limit: number): Promise<Delivery[]> {
+    const count = Math.min(limit, await this.depth());
+    const taken: Delivery[] = [];
+    if (count === 0) return taken;
+    await this.inTurn(async () => {
+      const tag = await this.subscribe(count, undefined, (delivery) => taken.push(delivery));
+      await this.awaitDeliveries(() => taken.length === count);
+      await this.channel.cancel(tag);
+    });
+    return taken;
   }
 
   /** Returns the number of ready (not unacked) messages in a queue. If the queue does not exist, the channel closes. */
@@ -288,8 +375,7 @@ export class ConsumerChannel {
   async cancel(): Promise<void> {
     if (!this.open) return;
     this.isCanceled = true;
-    const all = this.consumers.splice(0);
-    await closeWithTimeout(Promise.all(all.map(({ tag }) => this.channel.cancel(tag))));
+    await closeWithTimeout(this.resize(0));
   }
 
   /**
@@ -344,7 +430,7 @@ export class ConsumerChannel {
   /** Closes the channel. No nacks are needed, because RabbitMQ requeues a closed channel's unacked deliveries. */
   async close(): Promise<void> {
     if (!this.open) return;
-    this.acks.flush();
+    this.acks.release();
     this.open = false;
     await closeWithTimeout(this.channel.close());
   }

@@ -53,6 +53,8 @@ export class AmqpChannel {
 
   async cancel(consumerTag: string): Promise<void> {
     this.checkOpen();
+    // The real channel has waited for the ready messages by now.
+    while (this.deliver());
     this.consumers.delete(consumerTag);
   }
 
