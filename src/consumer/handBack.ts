@@ -91,6 +91,7 @@ export class HandBack {
   async drain(channels: readonly ConsumerChannel[]): Promise<void> {
     for (const channel of channels) this.draining.add(channel);
     try {
+      await awaitMissed(channels);
       for (const channel of channels) await this.takeReturned(channel);
       await sleep(POLL_MS);
       await this.unwound();
@@ -111,6 +112,8 @@ export class HandBack {
     const canceled = cancel();
     const collect = async () => {
       await canceled;
+      // An idle trigger has no task that could be overtaken, and n8n closes its triggers one after another.
+      if (held().length > 0) await awaitMissed(channels);
       for (const channel of channels) if (channel.mayHaveMissed) await this.takeReturned(channel);
       if (held().some(needsNote)) await this.unwound();
     };
@@ -255,6 +258,9 @@ export class HandBack {
     this.draining.delete(channel);
   }
 }
+
+const awaitMissed = (channels: readonly ConsumerChannel[]): Promise<unknown> =>
+  Promise.all(channels.map((channel) => channel.awaitMissed()));
 
 const needsNote = ({ delivery }: Held): boolean =>
   !carriesRank(delivery) || delivery.properties.messageId === undefined;

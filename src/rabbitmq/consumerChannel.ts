@@ -263,10 +263,15 @@ export class ConsumerChannel {
         hadCredit ||= this.hasCredit(consumer);
       }
       this.mayHaveMissed ||= hadCredit;
-      if (hadCredit && this.transitMs > 0) await sleep(this.transitMs);
+      if (hadCredit && !this.isCanceled) await this.awaitMissed();
     } finally {
       this.acks.release();
     }
+  }
+
+  /** Gives RabbitMQ time to take back the messages that were in transit to a cancelled consumer. */
+  async awaitMissed(): Promise<void> {
+    if (this.mayHaveMissed && this.transitMs > 0) await sleep(this.transitMs);
   }
 
   private async awaitDeliveries(haveArrived: () => boolean): Promise<void> {

@@ -45,7 +45,12 @@ test.each<[string, Partial<typeof PROMPT>]>([
   const rank = rankOf(delivery);
   if (isMoving) handBack.moving(delivery.tag, rank);
   else handBack.interrupted(delivery.tag, false, rank);
-  const channel = { held: [{ delivery, queue: 'work' }], mayHaveMissed: true, pull };
+  const channel = {
+    held: [{ delivery, queue: 'work' }],
+    mayHaveMissed: true,
+    awaitMissed: after(0),
+    pull,
+  };
 
   const done = handBack.shutDown([channel as unknown as ConsumerChannel], cancel);
   await jest.advanceTimersByTimeAsync(3000);
