@@ -24,8 +24,8 @@ import { lua } from '../redis/scriptTypes';
  * original flag. A wrong flag would let a message overtake earlier tasks in an overflow queue. It could also make a
  * message without an ID look like a duplicate of an earlier message with the same content.
  *
- * A note also has the delivery's rank. A consumer that shuts down therefore needs only steps 1 and 2, and then closes
- * its channels. The next consumer sorts the messages by those ranks (`redeliveries.ts`).
+ * A note also has the delivery's rank. The next consumer sorts the returned messages of the task queue by their ranks
+ * (`redeliveries.ts`), so a shutdown needs step 3 only for lane queues.
  */
 
 /**
@@ -50,6 +50,8 @@ const LINGER_MS = 2000;
 const MAX_TAKEN = 5000;
 /** How long a shutdown collects unstarted deliveries. The rest of the closing timeout is left for saving the notes. */
 const COLLECT_MS = 2000;
+/** How long a shutdown requeues deliveries in order. Closing the channels returns the rest. */
+const RETURN_MS = 1000;
 
 export interface HandBackOptions {
   readonly redis: RedisClient;
@@ -114,7 +116,12 @@ export class HandBack {
       await canceled;
       // An idle trigger has no task that could be overtaken, and n8n closes its triggers one after another.
       if (held().length > 0) await awaitMissed(channels);
-      for (const channel of channels) if (channel.mayHaveMissed) await this.takeReturned(channel);
+      for (const channel of channels) {
+        const mayHaveReturns =
+          channel.mayHaveMissed ||
+          this.fromLanes(channel).some(({ delivery }) => wasReturned(delivery));
+        if (mayHaveReturns) await this.takeReturned(channel);
+      }
       if (held().some(needsNote)) await this.unwound();
     };
     // A delivery that is still being moved returns to the queue too, unless RabbitMQ confirms the move in time.
@@ -125,6 +132,16 @@ export class HandBack {
       if (held().some(needsNote)) await this.saveNotes(held().filter(returns));
     };
     await Promise.all([canceled, closeWithTimeout(note())]);
+  }
+
+  /** Requeues all deliveries from lane queues in order, just before a shutdown closes the channels. */
+  async returnToLanes(channels: readonly ConsumerChannel[]): Promise<void> {
+    const requeued = channels.map(async (channel) => {
+      const held = this.fromLanes(channel);
+      // eslint-disable-next-line no-restricted-syntax -- The consumers are cancelled, so the nack cannot cause a redelivery loop.
+      if (held.length > 1) await channel.requeueSome(held);
+    });
+    await closeWithTimeout(Promise.all(requeued), RETURN_MS);
   }
 
   /**
@@ -182,6 +199,10 @@ export class HandBack {
   private async unwound(): Promise<void> {
     const until = performance.now() + UNWIND_MS;
     while (this.options.isUnwinding() && performance.now() < until) await sleep(UNWIND_POLL_MS);
+  }
+
+  private fromLanes(channel: ConsumerChannel): Held[] {
+    return channel.held.filter(({ queue }) => queue !== this.options.settings.topology.queue);
   }
 
   private unstartedOn(channel: ConsumerChannel): Held[] {

@@ -197,7 +197,7 @@ export async function openSession(
     epoch: Math.max(...opened.map(({ epoch }) => epoch)),
     ended,
     cancel: () => (isPausing ? cancel() : handBack.shutDown(opened, cancel)),
-    close,
+    close: () => (isPausing ? close() : handBack.returnToLanes(opened).then(close)),
   };
 }
 

@@ -35,8 +35,9 @@ export class Acks {
     );
   }
 
-  forget(tag: number): void {
-    this.unacked.delete(tag);
+  /** @returns whether the delivery was unacked */
+  forget(tag: number): boolean {
+    return this.unacked.delete(tag);
   }
 
   /** Returns the number of a consumer's unacked deliveries. */
@@ -71,11 +72,9 @@ export class Acks {
     this.flush();
   }
 
-  /** Stops tracking all unacked deliveries, and returns their tags in delivery order. */
-  drop(): number[] {
-    const tags = [...this.unacked.keys()];
-    this.unacked.clear();
-    return tags;
+  /** The tags of the unacked deliveries, in delivery order. */
+  get tags(): number[] {
+    return [...this.unacked.keys()];
   }
 
   /** The age of the oldest unacked delivery, or 0 if there is none. */

@@ -396,7 +396,7 @@ export class ConsumerChannel {
   async requeue(signal?: AbortSignal): Promise<void> {
     if (!this.open) return;
     this.acks.flush();
-    await this.requeueInOrder(this.acks.drop(), this.options.queue, signal);
+    await this.requeueInOrder(this.acks.tags, this.options.queue, signal);
   }
 
   /** Like `requeue`, but only for the given deliveries, which may come from different queues. */
@@ -414,13 +414,12 @@ export class ConsumerChannel {
     for (let from = 0; from < tags.length && this.open && !signal?.aborted;) {
       const group = tags.slice(from, from + (from === 0 ? 1 : MAX_REQUEUED));
       const before = await this.depth(queue);
-      for (const deliveryTag of group) {
+      // Track a delivery until its nack is sent. Otherwise a cumulative ack for a later delivery could include this
+      // message, which would then be lost. Skip a delivery that has been acked in the meantime.
+      const unacked = group.filter((tag) => this.acks.forget(tag));
+      for (const deliveryTag of unacked)
         this.channel.nack({ fields: { deliveryTag } } as ConsumeMessage, false, true);
-        // Track the delivery until its nack is sent. Otherwise a cumulative ack for a later delivery could include this
-        // message, which would then be lost.
-        this.acks.forget(deliveryTag);
-      }
-      await this.waitForDepth(queue, before + group.length);
+      await this.waitForDepth(queue, before + unacked.length);
       from += group.length;
     }
   }
