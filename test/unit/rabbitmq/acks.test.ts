@@ -66,3 +66,15 @@ test('batched acks acknowledge exactly the requested deliveries, in any order', 
     }),
   );
 });
+
+test('withheld acks are sent on release, and earlier ones at once', async () => {
+  const channel = new Channel();
+  channel.deliver(4);
+  channel.acks.ack(2);
+  channel.acks.withhold();
+  for (const tag of [1, 4, 4]) channel.acks.ack(tag);
+  await turn();
+  expect([...channel.unacked]).toEqual([1, 3, 4]);
+  channel.acks.release();
+  expect([...channel.unacked]).toEqual([3]);
+});
