@@ -130,6 +130,10 @@ export class HandBack {
     const note = async () => {
       await closeWithTimeout(collect(), COLLECT_MS);
       if (held().some(needsNote)) await this.saveNotes(held().filter(returns));
+      // Do not keep fetched messages from another trigger until the running tasks of other channels have ended.
+      for (const channel of channels) {
+        if (channel.mayHaveMissed && this.isSettled(channel)) await this.requeueUnstarted(channel);
+      }
     };
     await Promise.all([canceled, closeWithTimeout(note())]);
   }
@@ -201,6 +205,10 @@ export class HandBack {
     while (this.options.isUnwinding() && performance.now() < until) await sleep(UNWIND_POLL_MS);
   }
 
+  private isSettled(channel: ConsumerChannel): boolean {
+    return channel.held.length === this.unstartedOn(channel).length;
+  }
+
   private fromLanes(channel: ConsumerChannel): Held[] {
     return channel.held.filter(({ queue }) => queue !== this.options.settings.topology.queue);
   }
@@ -268,7 +276,7 @@ export class HandBack {
   }
 
   private async closeWhenSettled(channel: ConsumerChannel): Promise<void> {
-    while (channel.held.length > this.unstartedOn(channel).length) {
+    while (!this.isSettled(channel)) {
       await sleep(POLL_MS);
       // If a batch failed while the queue was paused, its tasks are waiting to be rerun individually. Requeue them,
       // because nothing may start during the pause.

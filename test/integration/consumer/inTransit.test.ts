@@ -157,7 +157,7 @@ test.each<[string, number]>([
       await resized;
       await arrival();
     }
-    expect(received.map(({ body }) => JSON.parse(String(body)).data.name)).toEqual(sent);
+    expect(received.map(({ body }) => /a\/\d+/.exec(String(body))?.[0])).toEqual(sent);
   } finally {
     await connection.close();
   }
@@ -178,4 +178,21 @@ test.each<[string, TriggerOptions]>([
   await world.plain.waitForDepth('work', 1);
   await world.consume({ ...USUAL, ...options }, host.release());
   expect(await host.ran('a', 6)).toEqual(named('a', 6));
+});
+
+test('messages in transit to a trigger with lanes return without waiting for its running tasks', async () => {
+  const host = new GatedHost();
+  const trigger = await world.consume({ ...USUAL, lanes: 2, drainMs: 60_000 }, host);
+  await updates('a', 1);
+  await host.started(1);
+  await world.plain.waitForUnacked('work', 0);
+  sendWhileCanceling(named('a', 2, 1).map(update));
+  const closed = trigger.close();
+  await until('the notes', async () =>
+    (await world.keys.keys()).some((key) => key.includes('handed-back')),
+  );
+  await world.plain.waitForDepth('work', 2);
+  expect(await world.plain.unacked('work')).toBe(0);
+  host.release();
+  await closed;
 });

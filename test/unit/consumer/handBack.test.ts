@@ -49,6 +49,7 @@ test.each<[string, Partial<typeof PROMPT>]>([
     held: [{ delivery, queue: 'work' }],
     mayHaveMissed: true,
     awaitMissed: after(0),
+    requeueSome: after(0),
     pull,
   };
 
