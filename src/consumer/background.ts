@@ -19,6 +19,8 @@ const JOBS = {
   prefetch: 'closing',
   /** Renews the loans of overflow queues, and finds those that other triggers use. Each session has its own job. */
   spillLanes: 'closing',
+  /** Notices when the task lane is empty, so that no task waits for a lost message. Each session has its own job. */
+  taskLane: 'closing',
 
   /** Redeclares missing queues and exchanges. Deliveries that are still being settled may need them. */
   topology: 'disconnected',

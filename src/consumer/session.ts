@@ -152,7 +152,7 @@ export async function openSession(
     // channel for overflow queues, because it is opened on demand.
     if (collecting.signal.aborted) await consumerChannel.close();
     const caughtUp = Promise.resolve(redeliveries?.start(consumerChannel)).then(() => passed);
-    return { consumerChannel, channel, caughtUp };
+    return { consumerChannel, channel, caughtUp, passed: () => passed };
   };
   const first = options.hasTaskLane ? 1 : router.lanes;
   const onLost = (error: unknown) => void lost(messageOf(error));

@@ -1,12 +1,12 @@
 import { randomInt } from 'node:crypto';
 
-import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { currentTime } from '../core/time';
 import type { Delivery } from '../domain/message';
 import { laneOf } from '../domain/names';
 import type { ConsumerSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
-import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
+import { type ConsumerChannel, TRANSIT_MS } from '../rabbitmq/consumerChannel';
 import type { ConversationCollector } from './collector';
 import type { ControlWatcher } from './controlWatcher';
 import type { Deliveries, SessionChannel } from './deliveries';
@@ -37,6 +37,7 @@ const PREFETCH_TO_LANES = 200;
  * concurrency slots are busy.
  */
 const CONVERSATION_HEADROOM = 10;
+const CHECK_TASK_LANE_MS = 2000;
 
 /** The consumer components needed by a session (one period of consuming on a RabbitMQ connection). */
 export interface SessionContext extends Pick<
@@ -60,15 +61,20 @@ export interface Source {
   readonly caughtUp: Promise<void>;
 }
 
+interface Opened extends Source {
+  readonly consumerChannel: ConsumerChannel;
+  readonly channel: SessionChannel;
+  /** Resolves when the deliveries so far have been passed to `onDelivery`. */
+  readonly passed: () => Promise<void>;
+}
+
 type OnDelivery = (delivery: Delivery, channel: SessionChannel) => void;
 export type Open = (
   from: string,
   prefetch: number,
   onDelivery: OnDelivery,
   priority?: number,
-) => Promise<
-  Source & { readonly consumerChannel: ConsumerChannel; readonly channel: SessionChannel }
->;
+) => Promise<Opened>;
 
 /** Consumes tasks directly from the task queue. */
 export async function openQueue(
@@ -116,19 +122,28 @@ export async function openTaskLane(
   ctx: SessionContext,
   signal: AbortSignal,
 ): Promise<Source> {
-  const { settings, autoPrefetch, deliveries, setAside } = ctx;
+  const { settings, autoPrefetch, driver, deliveries, setAside, jobs } = ctx;
   const { prefetch } = autoPrefetch;
   const lane = laneOf(settings.topology.queue, 0);
   const { caughtUp } = await emptyQueue(open, ctx, (delivery, channel) =>
     deliveries.route(delivery, channel, () => lane),
   );
   setAside.reads(lane, signal);
-  const { consumerChannel } = await open(lane, prefetch, (delivery, channel) => {
+  const { consumerChannel, passed } = await open(lane, prefetch, (delivery, channel) => {
     void caughtUp.then(() => {
       setAside.hasRead(lane, delivery, currentTime());
       return deliveries.process(delivery, channel);
     });
   });
+  // Unlike `basic.get`, a subscription never reports that its queue is empty.
+  const run = async () => {
+    const askedAt = currentTime();
+    if (driver.size === 0 || (await consumerChannel.depth()) > 0) return;
+    await sleep(TRANSIT_MS, signal);
+    await Promise.all([caughtUp, passed()]);
+    if (!signal.aborted) setAside.hasRead(lane, undefined, askedAt);
+  };
+  jobs.add('taskLane', { everyMs: CHECK_TASK_LANE_MS, isQuiet: true, run }, signal);
   adaptPrefetch(consumerChannel, { prefetch, headroom: 0 }, ctx, signal);
   return { caughtUp };
 }

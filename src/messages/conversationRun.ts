@@ -198,6 +198,7 @@ export function runMessage(
       [HEADER.idempotencyKey]: key,
       [HEADER.fingerprint]: fingerprint,
       [HEADER.firstSeen]: new Date(firstSentAt).toISOString(),
+      [HEADER.sendOrder]: [String(Math.max(0, Math.round(firstSentAt)))],
       [HEADER.conversation]: conversation,
       ...(claims.size > 0 && { [HEADER.claims]: [...claims].join(' ') }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),

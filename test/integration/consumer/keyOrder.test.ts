@@ -235,6 +235,44 @@ test('a key does not wait for an update that should have returned from the delay
   expect(await asideKeys()).toEqual([]);
 });
 
+test.each<[string, TriggerOptions]>([
+  ['fair queue', { lanes: 2 }],
+  ['task lane', { conversation: { from: 'data.chat' } }],
+])(
+  'a key does not wait for an update that a crash kept from reaching its idle %s',
+  async (_where, options) => {
+    const { host } = await start(options, new GatedHost().release());
+    // The move is recent enough that its message could still arrive.
+    const lost = `${'0'.repeat(15)}:${'0'.repeat(20)} ${Date.now() - 8000} work.lane.0`;
+    await withRedis(world.redis, ({ client, keys }) =>
+      client.zadd(keys.setAside('q', 'k'), 0, lost),
+    );
+    await SENDERS['plain AMQP'](['k/1']);
+    expect(await host.ran('k', 1)).toEqual(['k/1']);
+    expect(await asideKeys()).toEqual([]);
+  },
+);
+
+test("a conversation's task keeps its rank if a crash interrupts its move", async () => {
+  const move = jest
+    .spyOn(SettlementPublisher.prototype, 'move')
+    .mockRejectedValue(new ClosedError('closed'));
+  const options = { conversation: { from: 'data.chat', quietMs: 0 } };
+  try {
+    const first = await start(options);
+    await world.plain.publish('work', { task_id: 'm', intent: 'x', data: { chat: 'c' } });
+    await until('the move', async () => move.mock.calls.length === 1);
+    await first.close();
+    await withRedis(world.redis, ({ client, keys }) => client.del(keys.handedBack('q')));
+    await start(options);
+    await until('the second move', async () => move.mock.calls.length === 2);
+  } finally {
+    move.mockRestore();
+  }
+  const [set = ''] = await asideKeys();
+  expect(await world.keys.client.zcard(set)).toBe(1);
+});
+
 test('a message whose order number is not a number is dead-lettered with the remedy', async () => {
   await start();
   await ordered(() => 'first')(['k/0']);
