@@ -61,6 +61,8 @@ const FIELDS = {
   messageIds: text('ids'),
   /** The messages of earlier tasks with the same key, kept so that their redeliveries are recognised. */
   pastMessages: text('past'),
+  /** The messages of which a copy may still be delayed. They are kept when `pastMessages` is trimmed. */
+  copiedMessages: text('copied'),
 
   // Fields of a conversation run: the task that combines debounced chat messages
   /** The conversation ID. Unset until the task's chat messages have been selected. */

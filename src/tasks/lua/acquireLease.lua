@@ -85,7 +85,7 @@ local function acquire(key, delivery, is_new)
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
-    'not_done', 'answers', 'conversation', 'withdrawn')
+    'not_done', 'answers', 'conversation', 'withdrawn', 'copied')
   local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
   -- Reject an ordinary message that reuses the key of a conversation's task. If the message ran, its result would be
   -- reported as the result of the conversation's chat messages.
@@ -268,7 +268,9 @@ for i, key in ipairs(KEY.tasks) do
     delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 5
   end
   delivery.first_field, delivery.last_field = at + 1, at + fields
-  replies[i] = decide(key, delivery, are_all_new and not is_met[key], sets[i])
+  local reply = decide(key, delivery, are_all_new and not is_met[key], sets[i])
+  if type(reply) == 'table' and (reply[1] == 'superseded' or reply[1] == 'lease_held') then note_copy(key, delivery) end
+  replies[i] = reply
   at, is_met[key] = delivery.last_field, true
 end
 return replies

@@ -9,6 +9,7 @@ import { failure } from '../../support/failingRuns';
 import { until } from '../../support/until';
 import { settingsOf, type TriggerOptions, worldForEachTest } from '../../support/world';
 import { backlogsOf, CAPACITY, GatedHost, named, requeuesOf } from './backlogs';
+import { controlsOf } from './controls';
 import { startKillableProcess } from './crashes/killableProcess';
 
 /* With one trigger, the updates of a key run in the order in which they were sent. */
@@ -16,6 +17,7 @@ import { startKillableProcess } from './crashes/killableProcess';
 jest.setTimeout(90_000);
 const world = worldForEachTest();
 const { tasks, updates, inLane, declare } = backlogsOf(world);
+const { retry } = controlsOf(world);
 
 const HOUR_MS = 3_600_000;
 const FOR_KEY = { waitsFor: 'key' } as const;
@@ -158,6 +160,34 @@ test('updates that a crash has doubled in their spill lane run once', async () =
   await settled(298);
   expect(host.order).toEqual(named('k', 150));
 });
+
+test.each<Sender>(['Dispatch', 'plain AMQP'])(
+  'the delayed copy of an update that failed during a restart does not run after many later updates (%s)',
+  async (sender) => {
+    const options = { retry: { baseMs: HOUR_MS, capMs: HOUR_MS } };
+    const first = await start(options);
+    await SENDERS[sender](['k/0']);
+    await first.host.started(1);
+    await first.close();
+    first.host.runs[0]?.end(failure());
+    await first.settled(1);
+    const requeued = jest.spyOn(SettlementPublisher.prototype, 'publishRequeued');
+    const second = await start(options, new GatedHost().release());
+    await until('the copy is delayed', async () => requeuesOf(second) === 1);
+    const [publisher] = requeued.mock.contexts as SettlementPublisher[];
+    const [copy] = requeued.mock.calls[0] ?? [];
+    requeued.mockRestore();
+
+    await retry('k');
+    await SENDERS[sender](named('k', 300, 1));
+    await second.settled(302);
+    await SENDERS[sender](['k/301']);
+    await second.settled(303);
+    if (copy) await publisher?.publishRequeued(copy, 100);
+    await second.settled(304);
+    expect(second.host.order).toEqual(named('k', 302));
+  },
+);
 
 test('an update that was held for too long keeps its place behind a long queue, even across a restart', async () => {
   const first = await start({ prefetch: 2, holdMs: 400 });

@@ -32,12 +32,34 @@ local MAX_PAST = 4000
 -- A crash while a backlog is being moved doubles hundreds of messages. Each copy must still be recognised after all the
 -- originals have run, or an old update would run again.
 local MAX_PAST_IN_BACKLOG = 32000
+local MAX_COPIED = 2000
 -- Tasks with the same idempotency key run one at a time. The task that is next in line loses its place if it does not
 -- poll for this many ms.
 local AHEAD_MS = 60000
 local POLL_MS = 1000
 
 local function has(list, name) return list and string.find('\n' .. list .. '\n', '\n' .. name .. '\n', 1, true) end
+
+-- Drops the oldest names of a list that is longer than `max` bytes.
+local function trimmed(list, max) return #list <= max and list or string.match(string.sub(list, -max), '\n(.*)') or '' end
+
+-- Notes that a second delivery of the sender's message may be requeued. It can come back after any number of later
+-- tasks, so its name must stay in `past`. Retry and timeout messages get a tombstone instead.
+local function note_copy(key, delivery)
+  if delivery.is_delayed then return end
+  local copied, name = redis.call('HGET', key, 'copied'), name_of(delivery.id, delivery.fingerprint)
+  if not has(copied, name) then redis.call('HSET', key, 'copied', trimmed(copied and copied .. '\n' .. name or name, MAX_COPIED)) end
+end
+
+local function trimmed_past(past, max, copied)
+  local kept = trimmed(past, max)
+  if kept == past or not copied then return kept end
+  local dropped = string.sub(past, 1, #past - #kept)
+  for name in string.gmatch(copied, '[^\n]+') do
+    if has(dropped, name) then kept = name .. '\n' .. kept end
+  end
+  return kept
+end
 
 -- Returns whether the current task is an unfinished dead-letter replay, and the delivered message predates that replay.
 -- Such a message must not be dropped: if RabbitMQ was restored from a backup, it may be the task's only remaining
@@ -174,11 +196,10 @@ local function start_next(key, task, is_replay, has_backlog)
   if has_ended then mark_delayed_messages(key, task, left_ms) end
   local names = has_ended and (task.ids or name_of(task.id or '', task.fingerprint))
   local past = task.past and names and task.past .. '\n' .. names or task.past or names or ''
-  local max_past = has_backlog and MAX_PAST_IN_BACKLOG or MAX_PAST
-  if #past > max_past then past = string.match(string.sub(past, -max_past), '\n(.*)') or '' end
+  past = trimmed_past(past, has_backlog and MAX_PAST_IN_BACKLOG or MAX_PAST, task.copied)
   local earlier = is_replay and history_before_replay(key, task)
   local kept = is_replay and read_fields(key, unpack(KEPT)) or {}
-  kept.not_done = task.not_done
+  kept.not_done, kept.copied = task.not_done, task.copied
   redis.call('DEL', key)
   -- Wake the other deliveries with this idempotency key, so that one of them becomes next in line.
   wake_waiters(key, task)
