@@ -11,7 +11,7 @@ import { CredentialRefresher } from '../core/credentialRefresher';
 import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
 import { ClosedError, closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
-import { tolerateDeepHeaders } from './consumerChannel';
+import { tolerateDeepHeaders } from './deepHeaders';
 import { brokerCause, lossCause } from './errors';
 import { keepHandshakeReplies } from './handshake';
 
