@@ -114,7 +114,8 @@ export class HandBack {
     const canceled = cancel();
     const collect = async () => {
       await canceled;
-      // An idle trigger has no task that could be overtaken, and n8n closes its triggers one after another.
+      // Skip the wait if the trigger is idle, because no task can be overtaken. n8n closes its triggers one after
+      // another, so the waits would add up.
       if (held().length > 0) await awaitMissed(channels);
       for (const channel of channels) {
         const mayHaveReturns =
@@ -130,7 +131,8 @@ export class HandBack {
     const note = async () => {
       await closeWithTimeout(collect(), COLLECT_MS);
       if (held().some(needsNote)) await this.saveNotes(held().filter(returns));
-      // Do not keep fetched messages from another trigger until the running tasks of other channels have ended.
+      // Requeue the fetched messages now, so that another trigger can take them. The channels close only after the
+      // running tasks have drained.
       for (const channel of channels) {
         if (channel.mayHaveMissed && this.isSettled(channel)) await this.requeueUnstarted(channel);
       }

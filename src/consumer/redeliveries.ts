@@ -17,7 +17,10 @@ export interface RedeliveriesOptions {
   readonly maxHeld: number;
   /** Whether the queue may have `x-single-active-consumer`, so that a second consumer would receive nothing. */
   readonly isExclusive: boolean;
-  /** Whether every task is moved to a lane queue. A returned message is then later than the tasks in the lanes. */
+  /**
+   * Whether every task is moved to a lane queue. Tasks move in order, so a message that is still in the task queue must
+   * be ranked behind those in the lanes, even if it is a redelivery.
+   */
   readonly isForwarded: boolean;
   readonly transitMs: number;
   readonly signal: AbortSignal;

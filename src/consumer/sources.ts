@@ -135,7 +135,8 @@ export async function openTaskLane(
       return deliveries.process(delivery, channel);
     });
   });
-  // Unlike `basic.get`, a subscription never reports that its queue is empty.
+  // A task may wait for an earlier one whose message never reached the lane. `setAside` ends that wait once the lane
+  // has been seen empty. A subscription never reports an empty queue, so poll its depth.
   const run = async () => {
     const askedAt = currentTime();
     if (driver.size === 0 || (await consumerChannel.depth()) > 0) return;
