@@ -369,7 +369,7 @@ export { parseQueueId } from './redis/keys';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { cancelQueried } from './tasks/cancel';
-export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
+export { cancelByName, type CanceledByName } from './tasks/cancellations/cancelByName';
 export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export { ANY_NAME, type NameKind } from './tasks/locate';

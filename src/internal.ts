@@ -253,7 +253,7 @@ export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { queryTask, viewTask } from './tasks/getTask';
-export type { CanceledByName } from './tasks/ids/cancelByName';
+export type { CanceledByName } from './tasks/cancellations/cancelByName';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export {

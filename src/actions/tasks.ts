@@ -4,7 +4,7 @@ import type { RedisClient } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
 import { cancelQueried } from '../tasks/cancel';
 import { type Canceled, cancelSwarm } from '../tasks/cancelSwarm';
-import { cancelByName, type CanceledByName } from '../tasks/ids/cancelByName';
+import { cancelByName, type CanceledByName } from '../tasks/cancellations/cancelByName';
 import type { NameKind } from '../tasks/locate';
 import { retryNow, type RetryNowResult, retryQueueNow } from '../tasks/retryNow';
 import { type Operator, queueRequest, type Report } from './operator';

@@ -9,7 +9,7 @@
 --   2. the task's group membership ('' for none, or if the task is done or dead-lettered)
 --   3. the groups that the task fanned out
 -- include tasks/countEnd
--- include redis/endTask
+-- include tasks/cancelRecord
 -- include redis/fields
 -- include tasks/publishOutcome
 local task = read_fields(KEY.task, 'state', 'outcome', 'group', 'owner', 'child_groups', 'retry_id')
@@ -25,9 +25,8 @@ if state == 'canceled' then return {'already', group, groups} end
 -- The caller normally reports the cancellation to the task's fan-out group, but it may crash first. As a fallback, add
 -- the task to the set of pending outcomes. The queue's consumers poll that set.
 if state == 'waiting' and task.group then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end
-redis.call('HDEL', KEY.task, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'envelope')
 publish_outcome(ARG.outcomes, state, task.owner, {'cancel', ARG.taskKey, '0', ''})
-end_task(KEY.task, 'canceled', {ttl = ARG.ttlMs})
+cancel_record(KEY.task, ARG.ttlMs)
 if state == 'retrying' and task.retry_id then
   redis.call('ZREM', KEY.retriesByKey, ARG.taskKey)
   redis.call('ZREM', KEY.retriesById, task.retry_id)

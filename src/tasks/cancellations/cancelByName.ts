@@ -5,7 +5,7 @@ import type { RedisClient } from '../../redis/client';
 import { type Canceled, REMEMBER_CANCELED_MS } from '../cancelSwarm';
 import { cancelQueried } from '../cancel';
 import { findMatches, isKnown, locate, type NameKind } from '../locate';
-import { writeIds } from './idIndex';
+import { writeIds } from '../ids/idIndex';
 
 export interface CanceledByName extends Canceled {
   /** The key of a task that was found by its task ID or ref. */
