@@ -7,6 +7,8 @@
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export {
   beginCall,
+  cancelByName,
+  cancelQueried,
   cancelTask,
   discard,
   dispatch,
@@ -368,8 +370,7 @@ export { withRedis, type WithRedis } from './redis/client';
 export { parseQueueId } from './redis/keys';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
-export { cancelQueried } from './tasks/cancel';
-export { cancelByName, type CanceledByName } from './tasks/cancellations/cancelByName';
+export type { CanceledByName } from './tasks/cancellations/cancelByName';
 export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export { ANY_NAME, type NameKind } from './tasks/locate';

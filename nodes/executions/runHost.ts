@@ -37,6 +37,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   const checkTriggerExecute = triggerExecuteCheck(context);
   return {
     remote: isQueueMode(),
+    reportsStarts: true,
     get reportsOutputs() {
       return behaviourOf(context.getNode()).storesOutputAsResult;
     },

@@ -27,8 +27,8 @@ export function cancelOneTask(
   return operator.perform(request, async (report) => {
     const result = await operator.withRedis((redis) =>
       entered
-        ? cancelByName(redis, entered, entered.kinds, stop)
-        : cancelQueried(redis, task, stop),
+        ? cancelByName(redis, entered, { stop, cancelsAhead: true, isSingle: true })
+        : cancelQueried(redis, task, { stop }),
     );
     reportCancel(result, stop, report);
     return result;

@@ -126,13 +126,29 @@ export class Callbacks {
     dead: string,
     { reason, message }: DeadLetterCause,
   ): Promise<void> {
+    await this.endUnrecorded(headers, {
+      dead,
+      state: 'dead_lettered',
+      reason,
+      error: mask(message),
+    });
+  }
+
+  /** Schedules the callbacks of a canceled task that has no record. */
+  async canceled({ delivery, messageId }: Task): Promise<void> {
+    await this.endUnrecorded(delivery.headers, { dead: messageId, state: 'canceled' });
+  }
+
+  private async endUnrecorded(
+    headers: Headers,
+    end: Readonly<Record<string, string>>,
+  ): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
     const [set, channel] = [redis.keys.callbacks(queueId), redis.keys.callbacksDue(queueId)];
     const ended = String(currentTime());
     for (const to of callbacksIn(headers)) {
       this.needJob();
-      const error = mask(message);
-      const callback: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error };
+      const callback: DueCallback = { to, ended, ...end };
       const args = { member: JSON.stringify(callback), delayMs: 0, ttlMs: GIVE_UP_MS, channel };
       await waitForRedis(() => scheduleCheckScript.run(redis, { set }, args));
     }

@@ -15,7 +15,7 @@ export type DueCallback = Readonly<Record<string, string | undefined>> & {
   readonly ended: string;
   /** Redis key of the task hash. Absent for a message that was rejected before it became a task. */
   readonly task?: string;
-  /** The dead letter's ID, for a message that was rejected before it became a task. */
+  /** The ID of the dead letter, or of the canceled message, if the task has no record. */
   readonly dead?: string;
 };
 

@@ -37,8 +37,12 @@ import {
   type RateLimiter,
 } from '../rateLimiter/waitForCapacity';
 import type { RedisClient, WithRedis } from '../redis/client';
-import { cancelQueried } from '../tasks/cancel';
+import { cancelQueried as cancelWithOptions } from '../tasks/cancel';
 import type { Canceled } from '../tasks/cancelSwarm';
+import {
+  cancelByName as cancelName,
+  type CanceledByName,
+} from '../tasks/cancellations/cancelByName';
 import { queryTask as queryName, type TaskReport } from '../tasks/getTask';
 import {
   ANY_NAME,
@@ -116,6 +120,20 @@ export async function pauseAndConfirm(
 
 export const getTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> =>
   queryTask(redis, { queueId, key });
+
+export const cancelQueried = (
+  redis: RedisClient,
+  task: TaskQuery,
+  stop: boolean,
+): Promise<Canceled> => cancelWithOptions(redis, task, { stop });
+
+export const cancelByName = (
+  redis: RedisClient,
+  task: TaskName,
+  kinds: readonly NameKind[],
+  stop: boolean,
+): Promise<CanceledByName> =>
+  cancelName(redis, { ...task, kinds }, { stop, cancelsAhead: true, isSingle: true });
 
 export const cancelTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<Canceled> =>
   cancelQueried(redis, { queueId, key }, false);

@@ -39,6 +39,8 @@ const JOBS = {
   tenantPermits: 'idle',
   /** Renews the reservations of the trigger's rate limit. */
   reservations: 'idle',
+  /** Applies new cancellations to the deliveries that this process holds. */
+  cancellations: 'idle',
   /** Wakes the deliveries that wait in this process. */
   scheduler: 'idle',
   /** Records an outage for monitoring, and releases the waiting retries when it ends. */

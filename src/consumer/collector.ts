@@ -1,3 +1,4 @@
+import { cancelWaiting, readMessage } from '../conversations/lookup';
 import type { CollectResult, IncomingMessage, Mailboxes } from '../conversations/mailbox';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
@@ -20,6 +21,7 @@ import { decode } from '../messages/decode';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import { delayLevel } from '../rabbitmq/delayQueues';
 import type { RedisClient, WaitForRedis } from '../redis/client';
+import type { CancelCheck } from '../tasks/cancellations/cancelCheck';
 import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
 import type { Settlement } from './settlement/settle';
 import { maxDelayLevel } from './setup/registeredSettings';
@@ -38,6 +40,7 @@ export interface CollectorOptions {
   readonly deliveries: Deliveries;
   readonly settlement: Settlement;
   readonly ids: IdWriter;
+  readonly cancelCheck: CancelCheck;
   /** Called when a message has been stored, which may make its conversation due. */
   onCollected(): void;
   onUnavailable(error: unknown): void;
@@ -228,17 +231,26 @@ export class ConversationCollector {
 
   /** Adds a message to the task ID index and to its conversation's mailbox. */
   private async store(message: IncomingMessage, copyMs: number): Promise<CollectResult> {
-    const { redis, queueId, ids, mailboxes } = this.options;
+    const { redis, queueId, ids, mailboxes, cancelCheck } = this.options;
     const { task, name } = message;
-    const early = await ids.addMessage(task, name);
-    const found = await mailboxes.collect(message, copyMs, early !== undefined);
+    await ids.addMessage(task, name);
+    const found = await mailboxes.collect(message, copyMs, await cancelCheck.verdictOf(task));
     if (found.kind === 'task' || found.kind === 'full') return found;
     // Check again whether the message was cancelled. A Task: Cancel that ran after the first check, but before the
     // message was stored, would have found nothing to cancel.
-    const cancel = early ?? (await ids.addMessage(task, name));
-    if (!cancel) return found;
-    await cancelQueried(redis, { queueId, key: task.key, scope: { message: name } }, false);
-    await ids.markUsed(cancel);
+    const date = await cancelCheck.verdictOf(task);
+    if (!date?.covers) return found;
+    // The same message may have been sent again after the Cancel, and have arrived first.
+    const { sentAt = 0 } = (await readMessage(redis, queueId, name)) ?? {};
+    if (sentAt > Math.max(date.at, task.firstSeen)) return found;
+    if (date.isAll)
+      await cancelWaiting(redis, queueId, conversationIdOf(message.conversation), { name });
+    else
+      await cancelQueried(
+        redis,
+        { queueId, key: task.key, scope: { message: name } },
+        { stop: false },
+      );
     return found;
   }
 

@@ -20,6 +20,7 @@ import { RateLimits } from '../rateLimiter/rateLimits';
 import type { WaitForRedis } from '../redis/client';
 import { renewalJob } from '../redis/renewer';
 import { signerOf } from '../redis/signingKeys';
+import { CancelCheck } from '../tasks/cancellations/cancelCheck';
 import { IdWriter } from '../tasks/ids/idWriter';
 import { TaskLeases } from '../tasks/leases';
 import { ListWriter } from '../tasks/lists/listWriter';
@@ -93,6 +94,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable });
 
   const ids = new IdWriter(redis, queueId, settings);
+  const cancelCheck = new CancelCheck(redis, queueId, settings.deduplicationMs);
   const lists = new ListWriter({
     settings,
     redis,
@@ -113,6 +115,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     queueId,
     ids,
     lists,
+    cancelCheck,
     onUnavailable,
     isQueued: host.remote === true,
     lateMs: () => controls.lateMs,
@@ -166,6 +169,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     waitForRedis,
     onUnavailable,
     ids,
+    cancelCheck,
     taskLeases,
     queueCounters,
     groupProgress,
@@ -186,6 +190,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     emit,
     driver,
     setAside,
+    cancelCheck,
     ranks: new Ranks(),
     leasedGates,
     payloads,
@@ -237,6 +242,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
       onUnavailable,
       mailboxes,
       ids,
+      cancelCheck,
       payloads,
       deliveries,
       settlement,
@@ -252,6 +258,9 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     ...admission.jobs,
     ...settling.jobs,
     controls: controls.job(),
+    cancellations: cancelCheck.job(() =>
+      Promise.all([driver.dropCanceled(), taskLeases.cancelCovered(host.reportsStarts === true)]),
+    ),
     outage: outageGate.job(),
     leases: renewalJob(taskLeases, settings.leaseMs / 3),
     outcomes: outcomesJob(options, taskLeases, settling, path.settled),

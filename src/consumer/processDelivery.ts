@@ -10,6 +10,7 @@ import { decode } from '../messages/decode';
 import type { Ranks } from '../messages/rank';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import type { WaitForRedis } from '../redis/client';
+import type { CancelCheck } from '../tasks/cancellations/cancelCheck';
 import { type SetAside, TASK_QUEUE } from '../tasks/setAside';
 import type { ConsumerSpan } from '../telemetry/consumerSpan';
 import type { Admission } from './admission/createAdmission';
@@ -40,6 +41,7 @@ export interface DeliveryContext extends Pick<Admission, 'driver' | 'leasedGates
   readonly settings: ConsumerSettings;
   readonly waitForRedis: WaitForRedis;
   readonly ranks: Ranks;
+  readonly cancelCheck: CancelCheck;
   readonly setAside: SetAside;
   readonly payloads: TaskPayloads;
   readonly lists: ListWriter;
@@ -126,7 +128,7 @@ async function republish(
 
 /**
  * Checks the remaining limits, runs the task and records its outcome, while renewing its lease. Returns undefined if
- * the lease was lost.
+ * the lease was lost, or the task was canceled before its start.
  */
 async function processLeased(
   leased: LeasedTask,
@@ -150,6 +152,10 @@ async function processLeased(
       return await settlement.requeueLater(requeued, refusal.delayMs, ack);
     }
     if (refusal) return await settlement.settle(leased, refusal, ack);
+    // A Cancel may have come since the lease was requested. The next request then ends the task.
+    const check = () => ctx.cancelCheck.verdictOf(task);
+    if (ctx.cancelCheck.isNeeded && (await ctx.waitForRedis(check, signal))?.covers)
+      return undefined;
     ctx.driver.step({ kind: 'started', entry: ticket });
 
     const loaded = await ctx.payloads.load(task, signal);

@@ -265,6 +265,7 @@ export class LeasedRun {
         else this.run.resolveWith(outcome);
       },
       idle: (why) => this.run?.executionFailed(why),
+      hasBegun: () => this.run?.begun === true,
       lost: () => ctx.emit('lease_lost', lease),
     });
   }

@@ -96,7 +96,7 @@ export async function cancelWaiting(
   redis: RedisClient,
   queueId: string,
   conversation: string,
-  message: MessageRecord | undefined,
+  message: Pick<MessageRecord, 'name'> | undefined,
 ): Promise<{ readonly count: number; readonly run: string | undefined }> {
   const keys = redis.keys.conversation(queueId, conversation);
   const [count, run] = await cancelMessagesScript.run(redis, keys, { name: message?.name });

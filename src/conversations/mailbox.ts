@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 
+import type { CancelVerdict } from '../domain/cancel';
 import { HEADER } from '../domain/names';
 import type { ConsumerSettings, ConversationSettings } from '../domain/settings';
 import type { Task, TaskState } from '../domain/task';
@@ -12,6 +13,7 @@ import {
 } from '../messages/conversation';
 import { headerBytesOf, type RunName, type StoredMessage } from '../messages/conversationRun';
 import { callbacksIn } from '../messages/decode';
+import { senderOf } from '../messages/sendTime';
 import type { RedisClient } from '../redis/client';
 import { reserveMemory } from '../redis/memory';
 import { luaScript } from '../redis/script';
@@ -88,12 +90,12 @@ export class Mailboxes {
    * Stores a message in its conversation's mailbox, unless it is a duplicate.
    *
    * @param copyMs the maximum time until the message's backup copy returns from the delay queues
-   * @param isCanceled whether the message has already been cancelled by its task ID or ref
+   * @param cancel the latest cancellation that concerns the message
    */
   async collect(
     message: IncomingMessage,
     copyMs: number,
-    isCanceled = false,
+    cancel?: CancelVerdict,
   ): Promise<CollectResult> {
     const { redis, queueId, settings } = this.options;
     const { ifRunning, maxMessages } = this.options.conversation;
@@ -116,7 +118,11 @@ export class Mailboxes {
         body: memory.kind === 'reserved' ? json : undefined,
         headerBytes: headerBytesOf(stored, task),
         copyMs,
-        isCanceled,
+        isCanceled: cancel?.covers === true,
+        sentAfterCancel: (cancel?.allowsResend ?? settings.runsResends) ? cancel?.at : undefined,
+        canceledBy: cancel?.by,
+        sender: senderOf(task),
+        runsResends: settings.runsResends === true,
         windowMs: settings.deduplicationMs,
         retentionMs: 2 * settings.deduplicationMs,
         deadRetentionMs: settings.deadLetterPayloadMs,
@@ -242,6 +248,10 @@ export const collectMessageScript = luaScript(__dirname, 'collectMessage', {
     content: lua.text,
     isRedelivered: lua.flag,
     isCanceled: lua.flag,
+    sentAfterCancel: lua.optional(lua.number),
+    canceledBy: lua.optional(lua.text),
+    sender: lua.optional(lua.text),
+    runsResends: lua.flag,
     isKeyChat: lua.flag,
     sentExactly: lua.optional(lua.number),
     copyMs: lua.number,

@@ -1,3 +1,4 @@
+import { currentTime, isoTime } from '../core/time';
 import { parseBody } from '../messages/body';
 import type { Delivery } from '../domain/message';
 import { deadQueueOf, HEADER } from '../domain/names';
@@ -27,7 +28,11 @@ export async function movedAsTask(
   if (headers[HEADER.failure] === undefined) return delivery;
   const failure = parseBody(String(headers[HEADER.failure]));
   const from = isObject(failure) && typeof failure.queue === 'string' ? failure.queue : '';
-  if (from === queue) return { ...delivery, headers: withoutGrants(headers) };
+  if (from === queue) {
+    // Like a replay, the move is a new send, which earlier cancellations do not cover.
+    const moved = { [HEADER.replayedAt]: isoTime(currentTime()) };
+    return { ...delivery, headers: { ...withoutGrants(headers), ...moved } };
+  }
   const isForThem =
     deadQueueOf(from) === queue || (await queuesBehind(redis, queue, vhost)).includes(from);
   return isForThem ? delivery : withoutOwnHeaders(delivery);

@@ -90,6 +90,8 @@ export interface RunHost {
    * true, a missing output is unexpected, and the task's result is marked as omitted.
    */
   readonly reportsOutputs?: boolean;
+  /** Whether each execution begins with `followExecution`, and so skips a task that was canceled while it was queued. */
+  readonly reportsStarts?: boolean;
   /**
    * Starts one execution for one or more deliveries. The promise normally resolves when the execution ends, but may
    * never settle. Must not throw synchronously.

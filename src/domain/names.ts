@@ -55,6 +55,11 @@ export const HEADER = {
   replayBatch: 'x-swarm-replay-batch',
   fingerprint: 'x-swarm-fingerprint',
   firstSeen: 'x-swarm-first-seen',
+  /**
+   * `['<sender>:<call>']`: hashes of the task or execution that dispatched the task, and of the call within it. A retry
+   * of the sender repeats both.
+   */
+  sender: 'x-swarm-sender',
   originExchange: 'x-swarm-origin-exchange',
   originKey: 'x-swarm-origin-key',
   /** A space-separated list of the stored payloads that the body may reference in `ref` and `data_claim`. */

@@ -151,6 +151,8 @@ export const consumerSchema = z
     batchWaitMs: integer(0, 60_000).default(100),
     /** Whether a batch holds the tasks of only one tenant. Tasks without a tenant are batched with each other. */
     batchesPerTenant: z.boolean().optional(),
+    /** Whether a message that is sent after its task was dead-lettered or canceled runs, instead of being a duplicate. */
+    runsResends: z.boolean().optional(),
     /** The duration of a task's lease, in ms. The lease is renewed at a third of this interval. */
     leaseMs: integer(1000, 600_000).default(30_000),
     /** Maximum time from a task's delivery to the end of its run, in ms. */

@@ -18,6 +18,8 @@ export interface Task {
   readonly firstSeen: number;
   /** When the message was sent, as Unix time in ms, if the sender set a timestamp. */
   readonly sentAt?: number | undefined;
+  /** When this delivery arrived, as Unix time in ms. */
+  readonly receivedAt?: number;
   /** When this delivery arrived, in ms on this process's monotonic clock. */
   readonly arrivedAt: number;
   /** Whether this is a redelivery. For a message without an ID, only this flag tells a redelivery from a duplicate. */
@@ -177,6 +179,8 @@ export type AcquireLeaseResult =
 export type WithoutRun =
   /** The message is a duplicate: the same task has already arrived in another message. */
   | { readonly kind: 'duplicate'; readonly state: TaskState }
+  /** The task was canceled. It gets no record, because its key belongs to another task. */
+  | { readonly kind: 'canceled' }
   /**
    * A newer message for this task is due in `dueInMs`. This message is delayed until then, as a backup in case RabbitMQ
    * has lost the newer message.

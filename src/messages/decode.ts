@@ -79,6 +79,7 @@ export function decode(
       fingerprint: fingerprintIn(headers) ?? fingerprint(sent),
       firstSeen: sentAt ?? now,
       sentAt,
+      receivedAt: now,
       arrivedAt,
       seenBefore: (redelivered && !delivery.isUnstarted) || requeued,
       deadline: lowest(timeOf(reference.deadline), isRetry ? retryDeadline : undefined),

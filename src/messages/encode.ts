@@ -63,6 +63,8 @@ export interface TaskDetails {
   readonly now?: number;
   /** Defaults to the next order number of this process. */
   readonly order?: string;
+  /** See `HEADER.sender`. */
+  readonly sender?: string | undefined;
   /** The recipients of the task's completion callbacks: see `recipientOf`. */
   readonly callbacks?: readonly string[] | undefined;
   /** Set if the task is a child in a group. */
@@ -119,6 +121,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       }),
       ...(traceparent !== undefined && { [HEADER.traceparent]: traceparent }),
       ...details.rights,
+      ...(details.sender !== undefined && { [HEADER.sender]: [details.sender] }),
       ...(hops && { [HEADER.hops]: JSON.stringify(hops) }),
       ...(child && { [HEADER.child]: serializeMembership(child) }),
       ...(parent !== undefined && { [HEADER.parent]: parent }),

@@ -91,7 +91,8 @@ export function mayJoin(rights: readonly string[] | undefined): boolean {
 
 /** If the task is the join (follow-up) task of a fan-out group, returns that group. Otherwise returns undefined. */
 export function joinedGroup(headers: Headers, key: string): GroupName | undefined {
-  return mayJoin(readHeader(headers)) ? readJoinKey(key) : undefined;
+  const group = readJoinKey(key);
+  return group && mayJoin(readHeader(headers)) ? group : undefined;
 }
 
 /** The headers that grant a task access to payloads and groups, or make it a member of a group. */

@@ -49,6 +49,7 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly callbackClients?: readonly { name: string; urls: readonly string[] }[] | undefined;
   /** Whether the consumer debounces messages into conversations. Absent if an older version wrote the record. */
   readonly hasConversations?: boolean | undefined;
+  readonly runsResends?: boolean | undefined;
   /**
    * Which lane queues (`<queue>.lane.<n>`) may serve as overflow queues (`SpillLane`) for waiting tasks. Absent if an
    * older version wrote the record.

@@ -49,6 +49,12 @@ export class Keys {
     return `${this.ofQueue(queueId)}:${kind === 'ref' ? 'by-ref' : 'by-id'}:${idPart(id)}`;
   }
 
+  /** A hash of a queue's cancellations, and a sorted set of its fields by expiry. See `cancellations/store.ts`. */
+  cancellations(queueId: string) {
+    const cancellations = `${this.ofQueue(queueId)}:cancellations`;
+    return { cancellations, expiries: `${cancellations}:expiries` };
+  }
+
   /** Sorted set: the tasks in a state, scored by when they entered it (Unix time in ms). See `relist.ts`. */
   readonly taskList = (queueId: string, state: string) => `${this.ofQueue(queueId)}:list:${state}`;
   /**
@@ -141,7 +147,7 @@ export class Keys {
     };
   }
 
-  /** String: exists while a task that has no lease yet is held back by its tenant's limits. */
+  /** String: exists while its tenant's limits hold back a task without a lease. Holds the task's `Owner` as JSON. */
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;
   /**
@@ -447,7 +453,7 @@ function short(part: string): string {
 }
 
 /** Hashes a task ID or `ref` to 128 bits. A `ref` may be a URL with a secret, which must not appear in a key name. */
-const idPart = (id: string): string => sha256(id).slice(0, 32);
+export const idPart = (id: string): string => sha256(id).slice(0, 32);
 
 /**
  * Returns the ID of a queue. It includes the RabbitMQ cluster and virtual host, so that queues with the same name do

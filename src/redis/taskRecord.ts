@@ -48,12 +48,18 @@ const FIELDS = {
   taskId: text('task_id'),
   ref: text('ref'),
   tenant: text('tenant'),
+  /** The API client that sent the task. Release 1.2.0 did not store it: see `ownerOfRecord`. */
+  client: text('client'),
   /** A short excerpt of the task's input: see `titleOf`. */
   title: text('title'),
   workflowId: text('workflow'),
 
   // Fields that identify the task's RabbitMQ messages.
   sentAt: number('sent'),
+  /** The result of `sendTimeOf`, if it differs from `sentAt`, as it does for a replay. */
+  datedAt: number('dated'),
+  /** See `HEADER.sender`. */
+  sender: text('sender'),
   /** IDs of the message that holds the lease, and of the message that held it before. */
   messageId: text('id'),
   previousMessageId: text('previous_id'),
@@ -192,6 +198,10 @@ const FIELDS = {
 
   // Fields that record how the task ended.
   endedAt: number('ended'),
+  /** The `CancelDate` of a canceled task. A queued task ends later than that, when its message arrives. */
+  canceledAt: number('canceled_at'),
+  canceledBy: text('canceled_by'),
+  allowsResend: flag('resendable'),
   /** The task's result in its stored form. Decode it with `resultOf`. */
   result: text('result'),
   /** How the result was obtained; undefined if it was reported explicitly. See `tasks/lua/shared/result.lua`. */

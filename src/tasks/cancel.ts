@@ -1,7 +1,7 @@
 import { cancelWaiting } from '../conversations/lookup';
 import type { TaskQuery } from '../domain/task';
 import type { RedisClient } from '../redis/client';
-import { type Canceled, cancelSwarm } from './cancelSwarm';
+import { type Canceled, type CancelOptions, cancelSwarm } from './cancelSwarm';
 import { locateUnder } from './locate';
 
 /**
@@ -14,19 +14,17 @@ import { locateUnder } from './locate';
  *   that whole task is canceled.
  * - A chat. The messages that it has sent so far are canceled.
  *
- * @param stop also stops the execution, by aborting the in-flight LLM request and rejecting further requests. This
- *   works for a task that is already canceled too
  * @throws ValidationError when the key is ambiguous
  */
 export async function cancelQueried(
   redis: RedisClient,
   task: TaskQuery,
-  stop: boolean,
+  options: CancelOptions,
 ): Promise<Canceled> {
   const { queueId, key, scope } = task;
   let found = await locateUnder(redis, { queueId, key, scope });
   if (!('run' in found)) {
-    const result = await cancelSwarm(redis, task, { stop });
+    const result = await cancelSwarm(redis, task, options);
     // Repeat the lookup, because a chat message with this key may have joined a conversation between the first lookup
     // and the cancellation.
     if (result.canceled) found = await locateUnder(redis, { queueId, key, scope });
@@ -34,6 +32,6 @@ export async function cancelQueried(
   }
   const { conversationId, message, legacyRun } = found;
   const { count, run = legacyRun } = await cancelWaiting(redis, queueId, conversationId, message);
-  const result = run && (await cancelSwarm(redis, { queueId, key: run }, { stop }));
+  const result = run && (await cancelSwarm(redis, { queueId, key: run }, options));
   return result && count === 0 ? result : { canceled: true, state: 'canceled' };
 }

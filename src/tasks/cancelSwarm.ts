@@ -1,6 +1,5 @@
-import { DAY_MS } from '../core/time';
+import type { CancelDate } from '../domain/cancel';
 import { parseMembership } from '../domain/groups';
-import { MAX_DELAY_MS } from '../domain/settings';
 import type { TaskName } from '../domain/task';
 import { type HaltedGroup, haltGroup } from '../groups/cancel';
 import { unknownGroup } from '../groups/get';
@@ -11,6 +10,7 @@ import { lua } from '../redis/scriptTypes';
 import { END_KEYS, RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
 import { afterEnd } from './afterEnd';
+import { REMEMBER_CANCELED_MS } from './cancellations/store';
 
 /*
  * Cancellation walks down a swarm: from a task to the groups that it fanned out, and from each group to the children
@@ -18,9 +18,6 @@ import { afterEnd } from './afterEnd';
  * Each step blocks new descendants before it lists the existing ones, so no child or nested group escapes. Every step
  * is idempotent.
  */
-
-/** TTL of a canceled task's record, in ms. It must outlast the longest delay before the task's first delivery. */
-export const REMEMBER_CANCELED_MS = MAX_DELAY_MS + DAY_MS;
 
 export interface Canceled {
   /** Whether this call canceled the task. */
@@ -34,6 +31,8 @@ export interface Canceled {
 export interface CancelOptions {
   /** Whether to abort the in-flight LLM requests of the canceled tasks, and reject further requests. */
   readonly stop: boolean;
+  /** Set if a cancellation was stored for the task's name. It does not apply to descendants. */
+  readonly date?: CancelDate | undefined;
 }
 
 /**
@@ -45,6 +44,16 @@ export async function cancelSwarm(
   options: CancelOptions,
 ): Promise<Canceled> {
   return (await cancelTree(redis, task, options, 'also if unknown')) as Canceled;
+}
+
+/** Cancels a task and its descendants, unless the task has a later lease than `fence`, or its execution has begun. */
+export async function cancelIfWaiting(
+  redis: RedisClient,
+  task: TaskName,
+  fence: number,
+  date: CancelDate,
+): Promise<void> {
+  await cancelTree(redis, task, { stop: false, date }, { fence });
 }
 
 /** Cancels all descendants of a task, but not the task itself. */
@@ -108,14 +117,15 @@ async function cancelStarted(redis: RedisClient, group: HaltedGroup, options: Ca
 /**
  * Cancels a task and its descendants.
  *
- * @param which `known` skips a task that has no record; `also if unknown` records it as canceled in advance
+ * @param which `known` skips a task that has no record; `also if unknown` records it as canceled in advance; for
+ *   `fence` see `cancelIfWaiting`
  * @returns undefined if the task was skipped
  */
 async function cancelTree(
   redis: RedisClient,
   { queueId, key }: TaskName,
-  options: CancelOptions,
-  which: 'known' | 'also if unknown',
+  { date, ...options }: CancelOptions,
+  which: 'known' | 'also if unknown' | { readonly fence: number },
 ): Promise<Canceled | undefined> {
   const { keys } = redis;
   const [reply, membership, childGroups] = await cancelTaskScript.run(
@@ -132,9 +142,11 @@ async function cancelTree(
       taskKey: key,
       stops: options.stop ? keys.stops(queueId) : undefined,
       skipsUnknown: which === 'known',
+      date: date && JSON.stringify(date),
+      waitingFence: typeof which === 'object' ? which.fence : undefined,
     },
   );
-  if (reply === 'unknown') return undefined;
+  if (reply === 'skipped') return undefined;
   const groups = await childGroupsOf(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
   if (reply === 'canceled' || reply === 'already') {
@@ -150,7 +162,7 @@ async function cancelTree(
 }
 
 type Reply =
-  | [kind: 'unknown']
+  | [kind: 'skipped']
   | [kind: Canceled['state'] | 'already', membership: string, childGroups: string];
 
 const cancelTaskScript = luaScript(__dirname, 'cancelTask', {
@@ -161,6 +173,8 @@ const cancelTaskScript = luaScript(__dirname, 'cancelTask', {
     taskKey: lua.text,
     stops: lua.optional(lua.text),
     skipsUnknown: lua.flag,
+    date: lua.optional(lua.text),
+    waitingFence: lua.optional(lua.numeral),
   },
   reply: lua.reply<Reply>(),
 });

@@ -4,8 +4,9 @@ import { currentTime } from '../core/time';
 import { serializeMembership } from '../domain/groups';
 import type { Rank } from '../domain/message';
 import { HEADER } from '../domain/names';
-import { conversationHeaderOf } from '../messages/conversation';
+import { clientOf, conversationHeaderOf } from '../messages/conversation';
 import { queuedAtOf } from '../messages/rank';
+import { mayBeResent, senderOf, sendTimeOf } from '../messages/sendTime';
 import { isWaitLimitId } from '../messages/waitLimit';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
@@ -22,7 +23,9 @@ import type { RedisClient } from '../redis/client';
 import { Renewals } from '../redis/renewer';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
-import { GRACE_MS } from '../redis/taskRecord';
+import { GRACE_MS, hasFingerprint, readTask } from '../redis/taskRecord';
+import { cancelDescendants, cancelIfWaiting, cancelSwarm } from './cancelSwarm';
+import type { CancelCheck } from './cancellations/cancelCheck';
 import type { IdWriter } from './ids/idWriter';
 import type { ListWriter } from './lists/listWriter';
 
@@ -31,6 +34,7 @@ export interface TaskLeasesOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly ids: IdWriter;
+  readonly cancelCheck: CancelCheck;
   readonly lists: ListWriter;
   /**
    * Whether executions may wait in n8n's own queue before they begin. A lease that expires during that wait is not
@@ -44,6 +48,8 @@ export interface TaskLeasesOptions {
   lateMs(): number;
   onUnavailable(error: Error): void;
 }
+
+type Duplicate = Extract<AcquireLeaseResult, { kind: 'duplicate' }>;
 
 interface LeaseRequest {
   readonly key: string;
@@ -66,6 +72,8 @@ interface KeptLease {
   /** Called when the task's execution has failed or its process has died. n8n itself may never report either event. */
   idle(why: string): void;
   lost(): void;
+  /** Whether the host has been asked to start an execution. */
+  hasBegun(): boolean;
   /** How many heartbeat checks in a row the execution's process has failed. */
   missedHeartbeats?: number;
 }
@@ -118,7 +126,7 @@ export class TaskLeases extends Renewals<KeptLease> {
   }
 
   /**
-   * Passes a reported outcome to the local holder of the lease. `complete` and `cancel` are always accepted; other
+   * Passes a reported outcome to the local holder of the lease. `complete` and `cancel` are accepted from any attempt; other
    * outcomes need the current fencing token.
    *
    * @returns whether this process holds the lease
@@ -126,7 +134,11 @@ export class TaskLeases extends Renewals<KeptLease> {
   deliverOutcome(key: string, fence: number, outcome: TaskOutcome): boolean {
     const kept = this.find(key);
     if (!kept) return false;
-    const final = outcome.kind === 'complete' || outcome.kind === 'cancel';
+    // A late notification of a Cancel must not end the task that has been sent in its place. Release 1.2.0 sends the
+    // fencing token 0.
+    // @compat 1.2.0 peer
+    const isOfEarlierTask = fence > 0 && fence < kept.lease.fence;
+    const final = outcome.kind === 'complete' || (outcome.kind === 'cancel' && !isOfEarlierTask);
     if (final || kept.lease.fence === fence) kept.onOutcome(outcome);
     return true;
   }
@@ -146,37 +158,90 @@ export class TaskLeases extends Renewals<KeptLease> {
     });
   }
 
+  /**
+   * Cancels the leased tasks that a new cancellation covers, unless their execution has begun.
+   *
+   * @param reportsStarts see `RunHost`
+   */
+  async cancelCovered(reportsStarts: boolean): Promise<void> {
+    const { redis, queueId, cancelCheck } = this.options;
+    const review = async ({ task, lease, hasBegun }: KeptLease) => {
+      const verdict = await cancelCheck.verdictOf(task);
+      if (verdict?.covers && (reportsStarts || !hasBegun()))
+        await cancelIfWaiting(redis, { queueId, key: task.key }, lease.fence, verdict);
+    };
+    await this.forEachPart(async (some) => void (await Promise.all(some.map(review))));
+  }
+
   /** Requests a batch of leases, and writes the task ID index in the same round trip. */
   private async acquire(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
-    const { ids, lists } = this.options;
+    const { ids, lists, cancelCheck } = this.options;
     const tasks = all.map(({ task }) => task);
-    const [results, cancels] = await Promise.all([this.requestLeases(all), ids.add(tasks)]);
-    const followUp = async (task: Task, at: number, found: AcquireLeaseResult) => {
-      const result = (results[at] = await ids.afterLease(task, found, cancels.get(task)));
-      if (result.kind === 'duplicate' && result.state === 'canceled') lists.canceled(task);
+    const [first, hasMissed] = await Promise.all([this.requestLeases(all), ids.add(tasks)]);
+    let results = first;
+    if (hasMissed || results.length === 0) {
+      cancelCheck.isNeeded = true;
+      results = await this.requestLeases(all);
+    }
+    const followUp = async (at: number, found: Duplicate) => {
+      results[at] = await this.afterDuplicate(tasks[at] as Task, found);
     };
     const followUps: Promise<void>[] = [];
-    results.forEach((result, at) => {
-      const task = tasks[at] as Task;
-      if (result.kind === 'duplicate' || cancels.has(task))
-        followUps.push(followUp(task, at, result));
-    });
+    results.forEach(
+      (result, at) => result.kind === 'duplicate' && followUps.push(followUp(at, result)),
+    );
     await Promise.all(followUps);
     lists.leased(tasks.filter((_task, at) => 'lease' in (results[at] as AcquireLeaseResult)));
     return results;
   }
 
+  /** Indexes a duplicate, and completes the cancellation of its task. */
+  private async afterDuplicate(task: Task, found: Duplicate): Promise<Duplicate> {
+    const { redis, queueId, ids, lists, cancelCheck } = this.options;
+    const name = { queueId, key: task.key };
+    const record = await readTask(
+      redis,
+      name,
+      'state',
+      'fence',
+      'fingerprint',
+      'taskId',
+      'retryAt',
+      'childGroups',
+    );
+    // A different fingerprint means that the delivery duplicates an earlier task with this key, not the current one.
+    if (!hasFingerprint(record, task.fingerprint)) return found;
+    // If a resend has replaced the canceled task, the IDs of this delivery must not lead to it.
+    if (found.state === 'canceled' && record.state !== 'canceled') return found;
+    await ids.addDuplicate(task, record);
+    if (found.state === 'done' || found.state === 'dead_lettered') return found;
+    const date = cancelCheck.knownVerdictOf(task);
+    let state: TaskState = found.state;
+    if (date && state === 'canceled' && record.childGroups) {
+      await cancelDescendants(redis, name, { stop: false });
+    } else if (date && state !== 'canceled' && !date.isAll) {
+      // The task ID of a duplicate is another name of the task that runs.
+      ({ state } = await cancelSwarm(redis, name, { stop: false, date }));
+    }
+    if (state === 'canceled') lists.canceled(task);
+    return { kind: 'duplicate', state };
+  }
+
+  /** Returns no results if the queue has cancellations that this trigger does not know of yet. */
   private async requestLeases(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
-    const { settings, redis, queueId, lists, isQueued, lateMs } = this.options;
+    const { settings, redis, queueId, lists, cancelCheck, isQueued, lateMs } = this.options;
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = settings;
+    const verdicts = cancelCheck.isNeeded && (await cancelCheck.read(all.map(({ task }) => task)));
     const deliveries: string[] = [];
     const clockOffset = currentTime() - performance.now();
-    for (const { task, rank, isBehind } of all) {
-      const fields = lists.fieldsOf(task);
+    for (const [at, { task, rank, isBehind }] of all.entries()) {
+      const fields = withSending(lists.fieldsOf(task), task);
+      const verdict = verdicts ? verdicts[at] : cancelCheck.knownVerdictOf(task);
       const texts = [
         task.replays ?? '',
         task.child ? serializeMembership(task.child) : '',
         conversationHeaderOf(task.delivery),
+        verdict ? JSON.stringify(verdict) : '',
       ];
       if (!texts.some(Boolean)) texts.length = 0;
       const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
@@ -184,7 +249,7 @@ export class TaskLeases extends Renewals<KeptLease> {
       const delivery = `${arrivalOf(task)} ${sent} ${rank} ${isBehind ? 1 : 0} ${lag} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
       deliveries.push(
         task.messageId,
-        `${task.fingerprint} ${delivery} ${texts.length} ${fields.length}`,
+        `${task.fingerprint} ${delivery} ${mayBeResent(task) ? 1 : 0} ${texts.length} ${fields.length}`,
         ...texts,
         ...fields,
       );
@@ -197,11 +262,13 @@ export class TaskLeases extends Renewals<KeptLease> {
       ownerPrefix: `${this.owner}:`,
       isQueued,
       isStrict: ifKeyReused === 'dead_letter',
+      runsResends: settings.runsResends === true,
+      unread: verdicts ? undefined : redis.keys.cancellations(queueId).cancellations,
       channel: redis.keys.changedTasks(queueId),
       deliveries,
     });
-    return all.map(({ key }, index) => {
-      const reply = replies[index] ?? [];
+    return replies.map((reply, index) => {
+      const { key } = all[index] as LeaseRequest;
       return typeof reply === 'string'
         ? firstAttempt(key, Number(reply))
         : parseAcquireResult(key, reply);
@@ -251,6 +318,18 @@ export class TaskLeases extends Renewals<KeptLease> {
   }
 }
 
+/** Adds to the fields of a task's record who sent the task, and when. */
+function withSending(fields: string[], task: Task): string[] {
+  const { at, precision } = sendTimeOf(task);
+  const sender = senderOf(task);
+  // `resends.lua` takes a whole second in `sent` for an AMQP timestamp.
+  const isImplied = at === task.firstSeen && (precision !== 'exact' || at % 1000 !== 0);
+  if (!isImplied) fields.push('dated', String(at));
+  if (sender) fields.push('sender', sender);
+  if (HEADER.client in task.delivery.headers) fields.push('client', clientOf(task));
+  return fields;
+}
+
 /** Classifies a message as a Wait node timeout or a retry. Returns '' for the sender's original message. */
 function delayKindOf({ messageId, delivery }: Task): 'wait_limit' | 'retry' | '' {
   if (isWaitLimitId(messageId)) return 'wait_limit';
@@ -290,6 +369,8 @@ export function parseAcquireResult(key: string, reply: readonly string[]): Acqui
       };
     case 'superseded':
       return { kind, dueInMs: Number(first), state: second as TaskState };
+    case 'canceled':
+      return { kind };
     case 'duplicate':
       return { kind, state: first as TaskState };
     case 'outcome_pending': {
@@ -331,6 +412,8 @@ export const acquireLeaseScript = luaScript(__dirname, 'acquireLease', {
     ownerPrefix: lua.text,
     isQueued: lua.flag,
     isStrict: lua.flag,
+    runsResends: lua.flag,
+    unread: lua.optional(lua.text),
     channel: lua.text,
     deliveries: lua.packed,
   },

@@ -330,7 +330,7 @@ async function verified(
 }
 
 /** @throws ValidationError if there are several matches */
-function onlyMatch(name: string, { matches, hasMore }: Matches): Located | undefined {
+export function onlyMatch(name: string, { matches, hasMore }: Matches): Located | undefined {
   const [first] = matches;
   if (!first || (matches.length === 1 && !hasMore)) return first;
   if (first.by !== 'key') {

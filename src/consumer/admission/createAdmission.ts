@@ -96,6 +96,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     capacity,
     prefetch: options.prefetch,
     setAside: options.setAside,
+    cancelCheck: options.cancelCheck,
   });
   jobs.scheduler = driver.job();
 

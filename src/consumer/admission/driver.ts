@@ -7,12 +7,13 @@ import type { AcquireLeaseResult, Task } from '../../domain/task';
 import type { LimitWait } from '../../domain/waits';
 import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
+import type { CancelCheck } from '../../tasks/cancellations/cancelCheck';
 import type { TaskLeases } from '../../tasks/leases';
 import type { SetAside } from '../../tasks/setAside';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
 import type { Requeue, Spill } from './exits';
 import { PASS, type Verdict } from './gate';
-import { holdUntil } from './holdTimes';
+import { holdUntil, REQUEUE } from './holdTimes';
 import type { Limit } from './limit';
 import type { Demand } from './scheduler/entry';
 import type { Command, EntryCommand, Input, LeaseReply } from './scheduler/protocol';
@@ -25,6 +26,7 @@ export interface DriverOptions {
   readonly queueId: string;
   readonly taskLeases: TaskLeases;
   readonly setAside: SetAside;
+  readonly cancelCheck: CancelCheck;
   readonly queueCounters: QueueCounters;
   readonly waitForRedis: WaitForRedis;
   readonly emit: EmitEvent;
@@ -167,9 +169,22 @@ export class Driver implements Backlog {
     span: ConsumerSpan | undefined,
     isNew: boolean,
   ): Promise<Admitted | Requeue | Spill> {
+    const { task, arrival, signal } = ticket;
+    const { cancelCheck, taskLeases, waitForRedis } = this.options;
+    // The lease request checks for cancellations too, but only after the wait for the permits.
+    if (cancelCheck.isNeeded && arrival.demands.length > 0)
+      this.dropCanceled([ticket]).catch(() => undefined);
     const decision = await this.decide(ticket, 'arrived');
-    if (decision.kind !== 'admit') return decision;
-    const { task } = ticket;
+    if (decision.kind === 'requeue' || decision.kind === 'spill') return decision;
+    if (decision.kind === 'drop') {
+      const request = () => taskLeases.acquireLease(task, arrival.rank, decision.isBehind);
+      const { kind } = (ticket.leaseReply = await waitForRedis(request, signal));
+      // The task has begun through another delivery, for which this one may still have to stand in.
+      if (kind === 'lease_held' || kind === 'waiting_for_key') {
+        ticket.isCopy = true;
+        return REQUEUE;
+      }
+    }
     const found = ticket.leaseReply as Admitted;
     const result = isNew ? found : asKnownDuplicate(found);
     span?.acquired(task, result);
@@ -178,6 +193,15 @@ export class Driver implements Backlog {
       this.options.emit('lease_expired', { key: task.key, crashes: result.crashes });
     }
     return result;
+  }
+
+  /** Ends the waits of the deliveries that a cancellation covers. */
+  async dropCanceled(tickets = this.scheduler.unleased): Promise<void> {
+    const review = async (entry: Ticket) => {
+      const verdict = await this.options.cancelCheck.verdictOf(entry.task);
+      if (verdict?.covers) this.step({ kind: 'canceled', entry });
+    };
+    await Promise.all(tickets.map(review));
   }
 
   /** The gate at which a leased task waits for a concurrency slot. Prefetch is no limit while the trigger reads ahead. */

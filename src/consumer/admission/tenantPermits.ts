@@ -9,6 +9,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { renewalJob, Renewals } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import { lua } from '../../redis/scriptTypes';
+import { ownerOf } from '../../tasks/cancellations/rule';
 import type { Limit, PermitReply, PermitRequest } from './limit';
 import type { Demand } from './scheduler/entry';
 import type { Permit, Ticket } from './ticket';
@@ -43,7 +44,7 @@ type Operation = Pick<Holding, 'task' | 'holder'> &
     | { readonly name: 'acquire'; readonly rank: number }
     | { readonly name: 'renew' | 'release'; readonly start: Holding['start'] }
     /** Sets the marker that shows status lookups that the task is waiting for a permit. */
-    | { readonly name: 'wait' }
+    | { readonly name: 'wait'; readonly owner: string }
   );
 
 const MINUTE_MS = 60_000;
@@ -107,9 +108,9 @@ export class TenantPermits implements Limit {
     return { kind: 'granted', permit: this.hold(holding, on) };
   }
 
-  /** Records that the task is waiting for its tenant's limit. Only status lookups use this. */
+  /** Records that the task is waiting for its tenant's limit. Only lookups use this. */
   recordWait(task: Task): void {
-    this.send({ name: 'wait', task, holder: '' });
+    this.send({ name: 'wait', task, holder: '', owner: JSON.stringify(ownerOf(task)) });
     this.options.ids.add([task]).catch(() => undefined);
   }
 
@@ -180,6 +181,7 @@ export const tenantPermitsScript = luaScript(__dirname, 'tenantPermits', {
     operations: lua.list({
       name: lua.choice<Operation['name']>(),
       holder: lua.text,
+      owner: lua.optional(lua.text),
       rank: lua.optional(lua.numeral),
       start: lua.optional(lua.choice<Holding['start']>()),
     }),

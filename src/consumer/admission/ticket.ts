@@ -49,7 +49,11 @@ export interface LaneSource {
 export type TicketStage = 'admission' | 'leased' | 'running' | 'settling';
 
 /** How the scheduler ends a delivery's wait. */
-export type Decision = { readonly kind: 'admit' } | Requeue | Spill;
+export type Decision =
+  | { readonly kind: 'admit' }
+  | { readonly kind: 'drop'; readonly isBehind: boolean }
+  | Requeue
+  | Spill;
 
 const ignore = (): void => undefined;
 

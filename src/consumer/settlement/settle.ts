@@ -185,6 +185,9 @@ export class Settlement {
         const message = `the key "${task.key}" belongs to another task, which is ${found.state}: give this task a different task_id or idempotency key`;
         return await this.deadLetterUnrecorded(task.delivery, { reason: found.kind, message }, ack);
       }
+      case 'canceled':
+        await this.options.callbacks.canceled(task);
+        return this.drop(task, 'canceled', ack);
       case 'duplicate': {
         const isRedundant = await taskState.isRedundantOriginal(task);
         // Report the task's end to its fan-out group again, in case a crash prevented the first report.
@@ -238,7 +241,7 @@ export class Settlement {
     return { kind: 'requeued', delayMs };
   }
 
-  /** Acks and discards a conversation message that has already been stored or processed. */
+  /** Acks and discards a message without a task record of its own, such as a chat message that is already stored. */
   drop(task: Task, state: TaskState, ack: Ack): SettleResult {
     unmarkAccepted(this.options.redis, this.options.queueId, task.delivery);
     ack(task.delivery.tag);

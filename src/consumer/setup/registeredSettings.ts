@@ -29,6 +29,7 @@ export function toRegisteredSettings(
     brokerTimeoutMs,
     lanes,
     ...((settings.tenantAtOnce || settings.tenantPerMinute) && { hasTenantLimits: true }),
+    ...(settings.runsResends && { runsResends: true }),
     deduplicationMs,
     deadLetterPayloadMs,
     maxAttempts: settings.retry.ifRunFails === 'retry' ? settings.retry.attempts : 1,

@@ -7,6 +7,8 @@
 -- ARG.content: the content hash that the message would have as a standalone task
 -- ARG.isKeyChat: the message's idempotency key equals the chat ID
 -- ARG.sentExactly: the send time in ms, if a cancellation of the whole chat may apply to the message
+-- ARG.sentAfterCancel: the time of a cancellation that preceded this message, if the message may be a resend
+-- ARG.sender, ARG.canceledBy: who sent the message, and who issued that cancellation
 -- ARG.copyMs: the maximum time until the message's backup copy returns
 -- ARG.windowMs to ARG.maxMessages: the trigger's settings
 -- ARG.stops: the pub/sub channel that aborts a running task; only set in restart mode
@@ -44,26 +46,36 @@ end
 -- A cancellation may apply to only one message or conversation. To enforce this, the function writes `claimant` to the
 -- hash, and from then on returns false for any other claimant.
 local function claims_early_cancel(hash, claimant, is_covered)
-  local cancel = read_fields(hash, 'state', 'fence', 'fingerprint', 'ended', 'conversation')
+  local cancel = read_fields(hash, 'state', 'fence', 'fingerprint', 'ended', 'conversation', 'resendable')
   if cancel.state ~= 'canceled' or cancel.fence or cancel.conversation then return false end
-  if cancel.fingerprint and cancel.fingerprint ~= claimant or not is_covered(tonumber(cancel.ended)) then return false end
+  if cancel.fingerprint and cancel.fingerprint ~= claimant or not is_covered(tonumber(cancel.ended), cancel) then return false end
   redis.call('HSET', hash, 'fingerprint', claimant)
   return true
 end
 
 local function is_canceled()
   local function is_sent_before(time) return ARG.sentExactly and time and ARG.sentExactly < time end
-  local function is_within_window(time) return sent <= time + ARG.windowMs end
+  local function is_within_window(time, cancel) return not cancel.resendable and sent <= time + ARG.windowMs end
   return ARG.isCanceled or is_sent_before(tonumber(conversation.canceled_at))
     or claims_early_cancel(KEY.chatTask, conversation_id, is_sent_before)
     or not ARG.isKeyChat and claims_early_cancel(KEY.ownTask, ARG.content, is_within_window)
+end
+
+-- Like `is_resend` in tasks/lua/shared/resends.lua, for a chat message.
+local function is_resend(known)
+  local may_be_same = ARG.id == known.id and (ARG.id or ARG.isRedelivered) or ARG.position == known.position
+  if not known.closed_at or not known.run or may_be_same or ARG.isCanceled then return false end
+  if ARG.sender and ARG.sender == known.sender and string.match(ARG.sender, '^[^:]*') ~= ARG.canceledBy then return false end
+  local run = read_fields(task_key(known.run), 'state', 'ended')
+  if run.state == 'canceled' and ARG.sentAfterCancel and tonumber(known.sent) <= ARG.sentAfterCancel then return true end
+  return ARG.runsResends and (run.state == 'canceled' or run.state == 'dead_lettered') and sent > tonumber(run.ended)
 end
 
 local function store()
   local fields = {'conversation', conversation_id, 'index', KEY.messageIndex, 'collected_at', int(now_ms)}
   for field, value in pairs({
     id = ARG.id, fingerprint = ARG.fingerprint, legacy = ARG.legacy, sent = ARG.sent, position = ARG.position,
-    deadline = ARG.deadline, body = ARG.body, header_bytes = ARG.headerBytes, callbacks = ARG.callbacks,
+    deadline = ARG.deadline, body = ARG.body, header_bytes = ARG.headerBytes, callbacks = ARG.callbacks, sender = ARG.sender,
   }) do
     fields[#fields + 1] = field
     fields[#fields + 1] = value
@@ -103,9 +115,9 @@ local legacy_rank = ARG.legacy and string.find(redis.call('HGET', KEY.chatTask, 
 if legacy_rank then ARG.sent, ARG.position = '0', string.format('%016d:%s', legacy_rank, ARG.name) end
 
 close_finished_run()
-local known = read_fields(key, 'position', 'id', 'run', 'closed_at')
+local known = read_fields(key, 'position', 'id', 'run', 'closed_at', 'sent', 'sender')
 local is_after_window = known.closed_at and sent > known.closed_at + ARG.windowMs and not (ARG.id and ARG.id == known.id)
-if known.position and not is_after_window then return repeat_message(known) end
+if known.position and not is_after_window and not is_resend(known) then return repeat_message(known) end
 local own = read_fields(KEY.ownTask, 'id', 'lines', 'fingerprint')
 if ARG.id and own.id == ARG.id and own.fingerprint == ARG.content and not own.lines then return {'task'} end
 if not ARG.body then return {'full'} end

@@ -34,7 +34,11 @@ export type IdEntry =
   /** An entry for a chat message, valid as long as Redis stores that message. */
   | readonly [key: string, proof: 'message', name: string];
 
-/** A cancellation by task ID or ref, stored so that it applies to messages that are still in RabbitMQ. */
+/**
+ * A cancellation by task ID or ref, as release 1.2.0 stores it.
+ *
+ * @compat 1.2.0 data
+ */
 export interface PendingCancel {
   /** The cancellation applies to messages sent up to this time (Unix time in ms). */
   readonly at: number;
@@ -43,6 +47,8 @@ export interface PendingCancel {
    * timestamp.
    */
   readonly isUnused: boolean;
+  /** The cancellation is also in `Keys.cancellations`. This entry is only for triggers of release 1.2.0. */
+  readonly isCopy?: true;
 }
 
 export interface IdWrite {

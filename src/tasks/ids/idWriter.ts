@@ -1,19 +1,13 @@
 import { currentTime, DAY_MS } from '../../core/time';
-import { HEADER } from '../../domain/names';
 import type { ConsumerSettings } from '../../domain/settings';
-import type { AcquireLeaseResult, Task } from '../../domain/task';
+import type { Task } from '../../domain/task';
 import { conversationHeaderOf } from '../../messages/conversation';
 import { callbacksIn } from '../../messages/decode';
 import { entriesIn } from '../../messages/runData';
 import type { RedisClient } from '../../redis/client';
-import { hasFingerprint, readTask } from '../../redis/taskRecord';
-import { cancelSwarm, REMEMBER_CANCELED_MS } from '../cancelSwarm';
-import { type IdEntry, type IdWrite, type PendingCancel, writeIds, writesOf } from './idIndex';
-
-/** A pending cancellation that applies to a delivery. `id` is the task ID or `ref` value that was cancelled. */
-export interface DueCancel extends IdWrite {
-  readonly entry: PendingCancel;
-}
+import type { TaskRecord } from '../../redis/taskRecord';
+import { REMEMBER_CANCELED_MS, storeCancellations } from '../cancellations/store';
+import { type IdEntry, type IdWrite, writeIds, writesOf } from './idIndex';
 
 /** Extra TTL for index entries, in ms. Callbacks and Wait nodes can extend the life of a task record by this much. */
 const AFTER_END_MS = 4 * DAY_MS;
@@ -28,8 +22,8 @@ const writesFor = (task: Task, entry: IdEntry = [task.key]): IdWrite[] =>
   isRun(task) ? [] : writesOf(entry, task.reference.task_id, task.reference.ref);
 
 /**
- * Maintains the Redis index that finds a task by its `task_id` or `ref`. Also applies pending cancellations. The
- * consumer indexes each delivery before running or acking it, so a crash loses no entry. All methods are idempotent.
+ * Maintains the Redis index that finds a task by its `task_id` or `ref`. The consumer indexes each delivery before
+ * running or acking it, so a crash loses no entry. All methods are idempotent.
  */
 export class IdWriter {
   /** Base TTL of index entries. It covers one attempt of a task, plus the retention time of the task record. */
@@ -38,26 +32,27 @@ export class IdWriter {
   constructor(
     private readonly redis: RedisClient,
     private readonly queueId: string,
-    private readonly settings: ConsumerSettings,
+    settings: ConsumerSettings,
   ) {
     const { deduplicationMs, leaseMs, taskTimeoutMs, brokerTimeoutMs } = settings;
     this.ttlMs = 2 * deduplicationMs + leaseMs + Math.max(taskTimeoutMs, brokerTimeoutMs);
   }
 
   /**
-   * Indexes tasks and returns the cancellations that apply to them. Call it after requesting the leases, so that a
-   * concurrent cancellation is not missed. `cancelByName` stores its cancellation before looking for the task, so
-   * either it finds the task or this method finds the cancellation.
+   * Indexes tasks. Cancel stores its time before it looks for a task, so check for cancellations after this call: then
+   * either Cancel finds the task, or the check finds the cancellation.
+   *
+   * @returns whether a cancellation of release 1.2.0 turned up, which an earlier check has missed
    */
-  async add(tasks: readonly Task[]): Promise<Map<Task, DueCancel>> {
+  async add(tasks: readonly Task[]): Promise<boolean> {
     const hasCallbacks = tasks.some(({ delivery }) => callbacksIn(delivery.headers).length > 0);
     return await this.write(tasks, (task) => writesFor(task), hasCallbacks ? AFTER_END_MS : 0);
   }
 
   /** Indexes a chat message, with an extra day of TTL because the task that answers it may start much later. */
-  async addMessage(task: Task, name: string): Promise<DueCancel | undefined> {
+  async addMessage(task: Task, name: string): Promise<void> {
     const writes = () => writesFor(task, [task.key, 'message', name]);
-    return (await this.write([task], writes, DAY_MS)).get(task);
+    await this.write([task], writes, DAY_MS);
   }
 
   /**
@@ -82,70 +77,34 @@ export class IdWriter {
     );
   }
 
-  /**
-   * Runs after an attempt to acquire a task's lease. Indexes the task ID if the delivery was a duplicate, and applies
-   * any pending cancellation.
-   *
-   * @returns `result`, or a `duplicate` result if the task has been cancelled
-   */
-  async afterLease(
+  /** Indexes the IDs of a duplicate of the task with this record. */
+  async addDuplicate(
     task: Task,
-    result: AcquireLeaseResult,
-    cancel: DueCancel | undefined,
-  ): Promise<AcquireLeaseResult> {
-    const name = { queueId: this.queueId, key: task.key };
-    if (result.kind === 'duplicate') {
-      const record = await readTask(this.redis, name, 'fingerprint', 'taskId', 'ref', 'retryAt');
-      const isCanceled = result.state === 'canceled';
-      // A different fingerprint means that the delivery duplicates an earlier task with this key, not the current one.
-      if (!hasFingerprint(record, task.fingerprint)) return result;
-      const delayMs = Math.max(0, (record.retryAt ?? 0) - currentTime());
-      if ((record.taskId ?? task.key) !== task.reference.task_id) {
-        await this.addByContent(task, isCanceled ? REMEMBER_CANCELED_MS : delayMs);
-      } else if (isCanceled) await this.extend(task, REMEMBER_CANCELED_MS);
-      if (result.state === 'done' || result.state === 'dead_lettered') return result;
-    } else if (result.kind !== 'acquired') return result;
-    if (!cancel) return result;
-    const { state } = await cancelSwarm(this.redis, name, { stop: false });
-    await this.markUsed(cancel);
-    return state === 'canceled' ? { kind: 'duplicate', state } : result;
-  }
-
-  /**
-   * Marks a pending cancellation as used. Call this only after cancelling the task: in the opposite order, a crash
-   * between the two steps could let the task run.
-   */
-  async markUsed({ entry, ...id }: DueCancel): Promise<void> {
-    if (!entry.isUnused) return;
-    const used = { ...id, entry: { ...entry, isUnused: false } };
-    await writeIds(this.redis, this.queueId, [used], REMEMBER_CANCELED_MS);
+    record: TaskRecord<'state' | 'taskId' | 'retryAt' | 'fence'>,
+  ): Promise<void> {
+    const isCanceled = record.state === 'canceled';
+    const delayMs = Math.max(0, (record.retryAt ?? 0) - currentTime());
+    if ((record.taskId ?? task.key) !== task.reference.task_id)
+      await this.addByContent(task, isCanceled ? REMEMBER_CANCELED_MS : delayMs);
+    else if (isCanceled && record.fence === undefined)
+      await this.extend(task, REMEMBER_CANCELED_MS);
   }
 
   private async write(
     tasks: readonly Task[],
     writesOfTask: (task: Task) => IdWrite[],
     extraMs: number,
-  ): Promise<Map<Task, DueCancel>> {
-    const byTask = tasks.map(writesOfTask);
-    const all = ([] as IdWrite[]).concat(...byTask);
-    const pending = await writeIds(this.redis, this.queueId, all, this.ttlMs + extraMs);
-    const due = new Map<Task, DueCancel>();
-    for (const [write, entry] of pending) {
-      const task = tasks[byTask.findIndex((writes) => writes.includes(write))] as Task;
-      if (this.covers(entry, task)) due.set(task, { ...write, entry });
+  ): Promise<boolean> {
+    const { redis, queueId } = this;
+    const all = ([] as IdWrite[]).concat(...tasks.map(writesOfTask));
+    const pending = await writeIds(redis, queueId, all, this.ttlMs + extraMs);
+    // Move the cancellations that release 1.2.0 stored in the index to where triggers look for them.
+    // @compat 1.2.0 data
+    const former = [...pending].filter(([, { isCopy }]) => !isCopy);
+    for (const [name, { at, isUnused }] of former) {
+      const cancellation = { at, claimant: isUnused ? '' : undefined };
+      await storeCancellations(redis, queueId, [{ name, cancellation }]);
     }
-    return due;
-  }
-
-  private covers({ at, isUnused }: PendingCancel, { sentAt = Infinity, delivery }: Task): boolean {
-    if (HEADER.replayedAt in delivery.headers) return false;
-    if (sentAt <= at) return true;
-    // A cancellation applies to messages sent before it. Without an AMQP timestamp, the original send time is unknown,
-    // so cancel only the first matching message that arrives within the deduplication window.
-    return (
-      isUnused &&
-      delivery.properties.timestamp === undefined &&
-      currentTime() <= at + this.settings.deduplicationMs
-    );
+    return former.length > 0;
   }
 }

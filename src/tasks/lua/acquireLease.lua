@@ -6,6 +6,8 @@
 -- ARG.lateMs: how late messages may be because the queue was paused recently
 -- ARG.isQueued: executions may wait in n8n's own queue
 -- ARG.isStrict: reusing a key for different content is an error
+-- ARG.runsResends: see `ConsumerSettings`
+-- ARG.unread: `Keys.cancellations`, if the caller has not read it. If it exists, nothing happens and the reply is empty.
 -- ARG.channel: wakes deliveries that wait for a key
 -- ARG.deliveries: packed, for each delivery:
 --   a. The message ID ('' for none).
@@ -19,8 +21,10 @@
 --      - lag: how long the message may have waited in the task queue, in ms
 --      - 1 if the message was delivered before, else 0
 --      - `retry`, `wait_limit` (the timeout message of a Wait node) or ''
+--      - 1 if the message may be a resend, else 0
 --      - the number of arguments in c, and the number in d
---   c. Omitted if all are empty: the ID of the replayed dead letter, the group membership, the conversation header.
+--   c. Omitted if all are empty: the ID of the replayed dead letter, the group membership, the conversation header,
+--      the `CancelVerdict` as JSON.
 --   d. The names and values of the descriptive hash fields.
 -- Reply: one entry per delivery. For a task's first attempt it is normally just the fencing token (`fence`), otherwise
 -- one of the lists below. `attempt_info` stands for four values: attempt number, snoozes, age (ms), and time since the
@@ -33,6 +37,7 @@
 -- | superseded ms state | a newer message of the task is due in `ms`; requeue this one until then, in case RabbitMQ lost the newer one |
 -- | waiting_for_key ms due_at lane | a different task with this key goes first; the last two say where it was set aside, if it was |
 -- | duplicate state | drop the delivery |
+-- | canceled | drop the delivery; its task is canceled, but has no record |
 -- | outcome_pending fence outcome outcome_data attempt_info | settle the outcome that was reported |
 -- | retry_unpublished retry_id delay_ms attempt_info | publish the retry again |
 -- | dead_letter_unpublished dead_id reason failure | publish the dead letter again |
@@ -44,6 +49,7 @@
 -- src/redis/taskRecord.ts describes the fields of the task hash.
 -- include conversations/occupancy
 -- include tasks/attemptInfo
+-- include tasks/cancelRecord
 -- include redis/fields
 -- include tasks/history
 -- include tasks/setAside
@@ -85,7 +91,7 @@ local function acquire(key, delivery, is_new)
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
-    'not_done', 'answers', 'conversation', 'withdrawn', 'copied')
+    'not_done', 'answers', 'conversation', 'withdrawn', 'copied', 'sent', 'dated', 'sender', 'canceled_at', 'canceled_by', 'resendable')
   local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
   -- Reject an ordinary message that reuses the key of a conversation's task. If the message ran, its result would be
   -- reported as the result of the conversation's chat messages.
@@ -94,7 +100,7 @@ local function acquire(key, delivery, is_new)
   -- as a cancellation.
   if task.withdrawn then return {'duplicate', 'done'} end
   if not state and delivery.is_marked then return {'duplicate', 'done'} end
-  if not state and delivery.is_behind then return {'waiting_for_key', '1000'} end
+  if not state and delivery.is_behind then return delivery.is_canceled and {'canceled'} or {'waiting_for_key', '1000'} end
   if not state then return begin(key, delivery, first_fence) end
   local is_owner = state == 'running' and task.owner == delivery.owner
   -- A message with the dead letter's ID is the dead letter itself, moved back to the queue by hand.
@@ -250,6 +256,19 @@ local function acquire_in_turn(key, delivery, is_new, set)
   return reply
 end
 
+-- A canceled delivery is deduplicated like any other. If that gives it the lease, its task ends before the attempt.
+local function cancel_attempt(key, delivery, reply)
+  local fence = type(reply) == 'string' and reply or (reply[1] == 'acquired' or reply[1] == 'crash_loop') and reply[2]
+  if not fence then return reply end
+  vacate(key, fence)
+  redis.call('HDEL', key, 'last_started')
+  date_cancel(key, delivery.cancel)
+  cancel_record(key)
+  return {'duplicate', 'canceled'}
+end
+
+-- During a Cluster slot migration the hash may be on another node. The trigger's poll then finds it.
+if ARG.unread and redis.pcall('EXISTS', ARG.unread) == 1 then return {} end
 local sets = aside_sets_of(KEY.tasks)
 local decide = redis.pcall('EXISTS', unpack(sets)) == 0 and acquire or acquire_in_turn
 local replies, at, is_met = {}, ARG.deliveries - 1, {}
@@ -257,20 +276,23 @@ local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0
 -- Reuse one table for all deliveries, to avoid allocations.
 local delivery = {}
 for i, key in ipairs(KEY.tasks) do
-  local fingerprint, arrival, sent, rank, behind, lag, seen, delay, texts, fields =
-    string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (%S*) (.) (.*)')
+  local fingerprint, arrival, sent, rank, behind, lag, seen, delay, resent, texts, fields =
+    string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (%S*) (.) (.) (.*)')
   delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARG.ownerPrefix .. arrival
   delivery.sent, delivery.rank, delivery.is_behind, delivery.lag, delivery.seen = sent, rank, behind == '1', lag, seen == '1'
   delivery.is_delayed, delivery.is_wait_limit = delay ~= '', delay == 'wait_limit'
+  delivery.may_be_resent = resent == '1'
+  delivery.cancel = texts ~= '0' and ARGV[at + 6] ~= '' and cjson.decode(ARGV[at + 6])
+  delivery.is_canceled = delivery.cancel and delivery.cancel.covers
   if texts == '0' then
     delivery.replays, delivery.group, delivery.lines, at = '', '', '', at + 2
   else
-    delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 5
+    delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 6
   end
   delivery.first_field, delivery.last_field = at + 1, at + fields
   local reply = decide(key, delivery, are_all_new and not is_met[key], sets[i])
   if type(reply) == 'table' and (reply[1] == 'superseded' or reply[1] == 'lease_held') then note_copy(key, delivery) end
-  replies[i] = reply
+  replies[i] = delivery.is_canceled and cancel_attempt(key, delivery, reply) or reply
   at, is_met[key] = delivery.last_field, true
 end
 return replies

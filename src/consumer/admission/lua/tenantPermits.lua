@@ -85,7 +85,7 @@ function operations.release(op)
   if redis.call('ZREM', op.permits, op.holder) == 1 and may_be_wanted then redis.call('PUBLISH', ARG.channel, op.permits) end
 end
 
-function operations.wait(op) redis.call('SET', op.marker, '1', 'PX', ARG.markerTtlMs) end
+function operations.wait(op) redis.call('SET', op.marker, op.owner, 'PX', ARG.markerTtlMs) end
 
 local replies = {}
 for i, op in ipairs(ARG.operations) do

@@ -48,6 +48,8 @@ export type Input<E extends Entry> =
       readonly reply: LeaseReply;
       readonly earlierIn?: string | undefined;
     }
+  /** A cancellation covers the delivery, so it need not wait for a permit, a slot or its key. */
+  | { readonly kind: 'canceled'; readonly entry: E }
   /** An admitted delivery that has no slot is ready to use one. */
   | { readonly kind: 'wants_slot'; readonly entry: E }
   /** An admitted delivery has passed all remaining checks. */
@@ -83,6 +85,8 @@ export type EntryCommand<E extends Entry> = { readonly entry: E } & (
   | { readonly kind: 'admit' }
   | { readonly kind: 'spill'; readonly lane: string }
   | { readonly kind: 'requeue'; readonly delayMs: number }
+  /** Answers `arrived` for a canceled delivery. It has left the scheduler, and Redis has yet to record its end. */
+  | { readonly kind: 'drop'; readonly isBehind: boolean }
 );
 
 export type Command<E extends Entry> =

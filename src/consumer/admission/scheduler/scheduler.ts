@@ -76,6 +76,8 @@ export class Scheduler<E extends Entry> {
   /** The keys and permit lines in which an entry may be able to move on. They are served before `step` returns. */
   private readonly changedKeys: string[] = [];
   private readonly changedLines: string[] = [];
+  /** The entries that are dropped as soon as they have no request in flight. */
+  private readonly canceled = new Set<E>();
   private commands: Command<E>[] = [];
   private arrivals = 0;
 
@@ -88,6 +90,11 @@ export class Scheduler<E extends Entry> {
         this.isNextOfKey(entry) && this.keys.get(entry.arrival.key)?.at(-1) !== entry,
       keyChanged: (key) => this.changedKeys.push(key),
     });
+  }
+
+  /** The entries that have no lease yet. */
+  get unleased(): E[] {
+    return [...this.keys.values()].flat().filter(wantsKey);
   }
 
   /** The entries that wait, and have no request in flight. */
@@ -116,6 +123,7 @@ export class Scheduler<E extends Entry> {
   step(input: Input<E>): Command<E>[] {
     this.commands = [];
     this.apply(input);
+    for (const entry of this.canceled) this.drop(entry);
     do this.serve();
     while (this.overflow.makeRoom());
     this.overflow.finishStep(input.kind === 'tick');
@@ -142,6 +150,8 @@ export class Scheduler<E extends Entry> {
       case 'lease_reply':
         input.entry.seeks = input.earlierIn;
         return this.takeLeaseReply(input.entry, input.reply);
+      case 'canceled':
+        return void this.canceled.add(input.entry);
       case 'wants_slot':
         return this.takeSlot(input.entry, 'run');
       case 'started':
@@ -241,6 +251,14 @@ export class Scheduler<E extends Entry> {
     this.stopWaiting(entry, 'leaving');
     if (exit.kind === 'spill') this.overflow.moves(entry, exit.lane);
     this.commands.push({ ...exit, entry });
+  }
+
+  private drop(entry: E): void {
+    if (entry.step === 'asking') return;
+    this.canceled.delete(entry);
+    if (!isWaiting(entry) || !wantsKey(entry)) return;
+    this.commands.push({ kind: 'drop', entry, isBehind: !this.isNextOfKey(entry) });
+    this.close(entry);
   }
 
   private close(entry: E): void {

@@ -30,6 +30,7 @@
 -- | collected_at, deadline | when it was stored, and its deadline |
 -- | body, header_bytes | its content, and how much it adds to its run's headers |
 -- | callbacks | its callback recipients, in the same format as in a task |
+-- | sender | see `HEADER.sender` |
 -- | legacy | its name in version 1.1 |
 -- | has_copy | set while a backup copy is in RabbitMQ |
 -- | run | the run that it was assigned to |

@@ -9,7 +9,8 @@
 -- | nil | a message of the current task |
 -- | duplicate state | a message of an earlier task |
 -- | waiting_for_key ms | a different task, which must wait for the current task or for one that was sent earlier |
--- | next | a different task that can start now, or the same content sent after the deduplication window |
+-- | next | a different task that can start now, a resend, or the same content sent after the deduplication window |
+-- | canceled | a canceled task that must leave the record to another task |
 -- | conflict state | a different task, and reusing a key is configured as an error |
 --
 -- Each key has one task record in Redis. While that record exists, a message is recognised by its ID and content
@@ -27,6 +28,8 @@
 -- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName
+-- include tasks/notDone
+-- include tasks/resends
 -- include redis/usage
 local MAX_PAST = 4000
 -- A crash while a backlog is being moved doubles hundreds of messages. Each copy must still be recognised after all the
@@ -74,13 +77,22 @@ end
 local function marker_of(key, id) return string.match(key, '^.*}') .. ':ended-message:' .. id end
 
 -- Returns whether an early cancellation applies to this delivery. A cancellation is early if the task had no record in
--- Redis yet. It applies to the first message that arrives, and to every message sent before the cancellation.
+-- Redis yet. It applies to every message sent before it. That of a join, or of a node before version 4, also applies to
+-- the first message that arrives.
 local function is_canceled_early(task, delivery, is_later)
   if not is_early_cancel(task) then return false end
+  if task.resendable then return delivery.is_canceled end
   if not task.fingerprint then return not is_later end
   local sent = delivery.replays == '' and tonumber(delivery.sent)
   -- AMQP timestamps have one-second resolution, so the message may have been sent up to a second later.
   return sent and sent + (sent % 1000 == 0 and 1000 or 0) < (tonumber(task.ended) or 0)
+end
+
+-- Takes the place as next in line from the delivery that has it.
+local function leave_line(key, task)
+  redis.call('HDEL', key, 'ahead')
+  wake_waiters(key, task)
+  task.ahead = nil
 end
 
 local function order_of(key, delivery, task)
@@ -96,12 +108,15 @@ local function order_of(key, delivery, task)
   if is_past and not has(current, name) and not (same_content and is_replay_of(task, delivery, name)) then
     return 'duplicate', 'done'
   end
+  if delivery.is_canceled and is_ahead then leave_line(key, task) end
+  if is_after_cancel(task, delivery) then return 'canceled' end
   -- Cap the sending time at now, because the sender's clock may be ahead.
   local sent = math.min(tonumber(delivery.sent) or now_ms, now_ms)
   local ended = (state == 'done' or state == 'dead_lettered' or state == 'canceled') and (tonumber(task.ended) or now_ms)
   local is_later = ended and sent > ended + ARG.windowMs
   if is_canceled_early(task, delivery, is_later) then
     set_fingerprint(key, task, delivery.fingerprint)
+    if delivery.sent ~= '' then redis.call('HSETNX', key, 'sent', delivery.sent) end
     local ids = task.ids and task.ids .. '\n' .. name or name
     if not has(task.ids, name) and #ids <= MAX_PAST then redis.call('HSET', key, 'ids', ids) end
     return 'duplicate', state
@@ -116,23 +131,24 @@ local function order_of(key, delivery, task)
   end
   local is_known = id == '' and delivery.seen and not (is_later and delivery.sent ~= '')
     or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
-  if same_content and (is_known or delivery.replays ~= '') then return nil end
+  local is_repeat = same_content and not is_resend(task, delivery, is_known)
+  if is_repeat and (is_known or delivery.replays ~= '') then return nil end
 
   local rank = not delivery.is_behind and tonumber(string.match(delivery.rank, '^%d+'))
   if is_ahead and not rank then
     -- This delivery loses its place as next in line, because an earlier task has turned up.
-    redis.call('HDEL', key, 'ahead')
-    wake_waiters(key, task)
-    task.ahead, is_ahead = nil, false
+    leave_line(key, task)
+    is_ahead = false
   end
   local other_is_ahead = not rank
     or task.ahead and not is_ahead and task.ahead_until + math.max(0, ARG.lateMs) > now_ms and tonumber(task.ahead_sent) <= rank
-  if same_content and not other_is_ahead then
+  if is_repeat and not other_is_ahead then
     if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
+    if is_ahead then leave_line(key, task) end
     return nil
   end
   if ARG.isStrict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then
-    return 'conflict', state
+    return delivery.is_canceled and 'canceled' or 'conflict', state
   end
 
   -- A retry or requeued message returns at the back of the queue, so it may be as late as this delivery was.
@@ -151,6 +167,7 @@ local function order_of(key, delivery, task)
   end
   if not wait and other_is_ahead then wait = POLL_MS end
   if not wait then return 'next' end
+  if delivery.is_canceled then return 'canceled' end
   if not other_is_ahead then
     redis.call('HSET', key, 'ahead', name, 'ahead_sent', int(rank), 'ahead_until', int(now_ms + wait + AHEAD_MS))
   end
@@ -206,5 +223,7 @@ local function start_next(key, task, is_replay, has_backlog)
   if past ~= '' then redis.call('HSET', key, 'past', past) end
   if earlier then redis.call('HSET', key, 'earlier', earlier) end
   for name, value in pairs(kept) do redis.call('HSET', key, name, value) end
+  -- The execution of a canceled task may still be running. It must not finish the task that was sent in its place.
+  if task.state == 'canceled' and task.fence then mark_not_done(key, task, FINAL .. task.fence) end
   return next_fence(task.fence), left_ms
 end
