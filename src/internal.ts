@@ -86,6 +86,7 @@ export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter } from './deadLetters/deadLetter';
 export type { ReplayOptions } from './deadLetters/replay';
 export { dispatch, type DispatchResult } from './dispatch/dispatch';
+export { numberOccurrence } from './dispatch/occurrences';
 export {
   type DispatchRequest,
   isValidIntent,
@@ -138,16 +139,23 @@ export {
   triggerSchema,
   type TriggerSettings,
 } from './domain/settings';
-export type { DeliveryToken, KeyScope, LiveToken, TaskName } from './domain/task';
+export {
+  type DeliveryToken,
+  type KeyScope,
+  type LiveToken,
+  type TaskName,
+  type TaskTenant,
+} from './domain/task';
 export { titleOf } from './domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
 export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
-export { checkFanOut, fanOut, type FanOutWork } from './groups/fanOut';
+export { checkFanOut, fanOut, type FanOutWork, groupIdIn } from './groups/fanOut';
 export { FullWorker } from './groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';
+export { tenantMark } from './groups/parent';
 export { readSentData } from './groups/sentData';
 export type { Holder } from './groups/slotDeadlock';
 export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
@@ -248,6 +256,7 @@ export {
 } from './rateLimiter/waitForCapacity';
 export { checkRedis } from './redis/check';
 export { withRedis, type WithRedis, withRedisIfFast, withRedisOf } from './redis/client';
+export { readGroupRecord } from './redis/groupRecord';
 export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';

@@ -67,6 +67,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     prefetch: take('prefetch'),
     batchSize: take('batchSize'),
     batchWaitMs: take('batchWaitMs'),
+    runsResends: behaviourOf(context.getNode()).runsResends,
     batchesPerTenant: behaviourOf(context.getNode()).batchesPerTenant,
     leaseMs: take('leaseDurationSeconds', 1000),
     taskTimeoutMs: take('taskTimeoutMinutes', MINUTE_MS),

@@ -79,6 +79,9 @@ export function readOrigin(
   };
 }
 
+export const isTaskOrigin = (origin: Origin): origin is Exclude<Origin, 'event'> =>
+  origin !== 'event' && origin.name.startsWith('task ');
+
 /**
  * Returns a function that computes an outgoing task's round: its position in a chain in which each task sends the next.
  * The round is the current task's round plus one, or 0 if there is no current task. The count continues through

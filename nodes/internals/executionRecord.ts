@@ -134,6 +134,8 @@ function attempt<T>(read: () => T): T | undefined {
 /** An execution that called this sub-workflow, directly or indirectly. */
 export interface Caller extends ExecutionIdentity {
   readonly id: string;
+  /** The ID of the workflow that called this execution in turn. */
+  readonly calledBy: string | undefined;
   /** Returns the input items of the calling execution. */
   startItems(): INodeExecutionData[];
   /**
@@ -168,6 +170,10 @@ export async function* callersOf(
   }
 }
 
+/** Returns the ID of the workflow that called this sub-workflow. */
+export const callingWorkflow = (context: object): string | undefined =>
+  undeclared(context).runExecutionData?.parentExecution?.workflowId;
+
 /** Returns the top-level caller of this sub-workflow. */
 export async function firstCallerOf(
   context: Parameters<typeof callersOf>[0],
@@ -180,6 +186,7 @@ export async function firstCallerOf(
 export function callerIn(id: string, record: IRunExecutionData): Caller {
   return {
     id,
+    calledBy: record.parentExecution?.workflowId,
     ...identityIn(record),
     flow: record.executionData?.contextData?.flow ?? {},
     startItems() {

@@ -117,6 +117,16 @@ const SINCE = {
   namesWaits: 4,
   /** The monitor's All Alerts includes the alert types that were added after release 1.2.0. */
   watchesEveryAlert: 4,
+  /** The trigger runs a message that is sent after its task was dead-lettered or canceled. */
+  runsResends: 4,
+  /** Dispatch and Fan Out treat each call of their sub-workflow as new work. */
+  tellsCallsApart: 4,
+  /** Dispatch leaves the headers of a Webhook item out of its default Data. */
+  omitsWebhookHeaders: 4,
+  /** Inside a task, Dispatch and Cancel default to that task's tenant. */
+  inheritsTenant: 4,
+  /** A Group ID belongs to its workflow. */
+  scopesGroupId: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -8,6 +8,7 @@ import { sha256 } from '../core/json';
 import { currentTime } from '../core/time';
 import { Semaphore } from '../core/semaphore';
 import { claimsNamed } from '../messages/claims';
+import type { TaskDetails } from '../messages/encode';
 import {
   BrokerAvailability,
   type CheckingPublisher,
@@ -37,6 +38,8 @@ import {
   type SendingContext,
   sendTask,
 } from './sendTask';
+
+type TenantMark = Pick<TaskDetails, 'hasFixedTenant' | 'hasInheritedTenant'>;
 
 export interface DispatchWork {
   readonly count: number;
@@ -71,11 +74,19 @@ export interface DispatchWork {
    * Ignored if `mergeEqual` is set.
    */
   readonly usedKeys?: ReadonlySet<unknown> | undefined;
+  /** In a sub-workflow: returns how often this node has met `subject` before, in this call and in earlier ones. */
+  countEarlier?(redis: RedisClient, subject: string, index: number): Promise<number>;
+  /** Whether identical items from several calls of a sub-workflow are numbered like those of one call. */
+  readonly spansCalls?: boolean;
+  /** Names the task or execution that sends an item. The name has no colon, and stays the same in a retry. */
+  sender?(index: number): Promise<string>;
+  /** Says where an item's tenant came from, if it was inherited. */
+  tenantMark?(index: number, request: ReadRequest): TenantMark;
   /**
    * Checks whether the queue already has a task with this key and content. If omitted, only duplicates within this
    * `dispatch` call are reported.
    */
-  isKnown?(queue: string, key: string, fingerprint: string): Promise<boolean>;
+  isKnown?(queue: string, key: string, fingerprint: string, sender?: string): Promise<boolean>;
   /**
    * Access to Redis, for the signing keys and for storing large data. If omitted, tasks cannot reference stored
    * payloads, and large data is rejected.
@@ -140,6 +151,7 @@ interface PreparedTask extends Prepared {
   readonly formerKey?: string | undefined;
   readonly round: number;
   readonly callbacks: readonly string[];
+  readonly marks: TenantMark & Pick<TaskDetails, 'sender'>;
 }
 
 class Dispatch {
@@ -160,10 +172,12 @@ class Dispatch {
   private signer: Signer | Error = noRedis('Ref', 'references a stored payload');
   /** Resolves when `signer` has its final value. */
   private signerRead: Promise<unknown> | undefined;
-  /** True if the initial Redis availability check has started but not succeeded. Optional lookups are then skipped. */
+  /** True while Redis has not answered the initial check, or after it failed a count. Optional lookups are then skipped. */
   private isRedisDown = false;
   /** Lower bound on the next task's send timestamp, as Unix time in ms. */
   private earliestSentAt = 0;
+  /** The second part of `HEADER.sender`. */
+  private call: string | undefined;
   private readonly ownOrigin: Origin = { name: randomUUID() };
   /** How many identical items have been seen so far, keyed by the first such item's idempotency key. */
   private readonly equal = new Map<string, number>();
@@ -252,7 +266,17 @@ class Dispatch {
       checkRound(round, this.settings.maxRounds);
       const asker = (await origin?.(index)) ?? this.ownOrigin;
       const callbacks = await this.callbacksOf(prepared.request, index);
-      return { ...prepared, round, callbacks, ...this.keysOf(prepared, asker, index) };
+      const marks = {
+        ...this.work.tenantMark?.(index, prepared.request),
+        sender: await this.senderOf(index),
+      };
+      return {
+        ...prepared,
+        round,
+        callbacks,
+        marks,
+        ...(await this.keysOf(prepared, asker, index)),
+      };
     } catch (error) {
       return { ok: false, error };
     }
@@ -268,11 +292,33 @@ class Dispatch {
     return [recipientOf(readCallbackUrl(callbackUrl, addresses), request.reference.task_id)];
   }
 
-  private keysOf(
+  /** Returns the value of `HEADER.sender`. */
+  private async senderOf(index: number): Promise<string | undefined> {
+    const { place = '', node = place, sender, countEarlier } = this.work;
+    if (!sender) return undefined;
+    // In a sub-workflow, `place` contains the execution ID, which a retry does not repeat.
+    this.call ??= sha256(countEarlier ? `${node} ${await this.numberOf('call', 0)}` : place).slice(
+      0,
+      8,
+    );
+    return `${await sender(index)}:${this.call}`;
+  }
+
+  /** Without Redis, returns a value that no other call has: running a task twice is better than dropping it. */
+  private async numberOf(subject: string, index: number): Promise<number | string> {
+    const { countEarlier, place = '', redisWaitMs } = this.work;
+    const withRedis = this.redisIfUp();
+    const count = (redis: RedisClient) => Promise.resolve(countEarlier?.(redis, subject, index));
+    const number = withRedis && (await withRedisIfFast(withRedis, count, redisWaitMs));
+    if (withRedis && number === undefined) this.isRedisDown = true;
+    return number ?? `${place} ${index}`;
+  }
+
+  private async keysOf(
     { request, fingerprint }: Prepared,
     origin: Origin,
     index: number,
-  ): Pick<PreparedTask, 'key' | 'formerKey'> {
+  ): Promise<Pick<PreparedTask, 'key' | 'formerKey'>> {
     const { place = '', node = place, mergeEqual, usedKeys } = this.work;
     const keyFor = (asker: Origin) =>
       idempotencyKey(request, fingerprint, asker, `${place} ${index}`);
@@ -282,10 +328,13 @@ class Dispatch {
       return { key: keyFor(origin), formerKey: formerName && keyFor({ name: formerName }) };
     }
     const first = keyFor(origin === 'event' ? origin : { name: `${origin.name} ${node}` });
+    const numbered = (number: number | string) =>
+      number === 0 ? first : sha256(`${first} ${number}`);
+    if (this.work.spansCalls) return { key: numbered(await this.numberOf(first, index)) };
     let count = this.equal.get(first) ?? 0;
     let key: string;
     do {
-      key = count === 0 ? first : sha256(`${first} ${count}`);
+      key = numbered(count);
       count += 1;
     } while (usedKeys?.has(key));
     this.equal.set(first, count);
@@ -318,7 +367,7 @@ class Dispatch {
       if (task.offload) this.earliestSentAt = now + 1;
       const { messageId, claim } = await sendTask(
         task,
-        { key, now, round: task.round, callbacks },
+        { key, now, round: task.round, callbacks, ...task.marks },
         this.context,
         signer instanceof Error ? undefined : signer,
       );
@@ -359,7 +408,9 @@ class Dispatch {
     const { exchange, routingKey } = request;
     const isKnown = async (one: string): Promise<boolean> => {
       if (exchange !== '' || !this.work.isKnown || this.isRedisDown) return false;
-      return await this.work.isKnown(routingKey, one, fingerprint).catch(() => false);
+      return await this.work
+        .isKnown(routingKey, one, fingerprint, task.marks.sender)
+        .catch(() => false);
     };
     if (formerKey !== undefined && (await isKnown(formerKey))) {
       return { key: formerKey, duplicate: true };

@@ -91,6 +91,8 @@ export async function register(
     readonly group: string;
     readonly origin?: Origin;
     readonly place?: string;
+    /** See `ARG.site` in `openGroup.lua`. */
+    readonly site?: string | undefined;
     /** ID of the queue that receives the join task. */
     readonly queueId: string;
     readonly settings: GroupSettings;
@@ -134,11 +136,13 @@ export async function register(
     origin: origin === 'event' ? '' : origin.name,
     mayBeFormer: origin !== 'event' && origin.formerName !== undefined,
     place,
+    site: work.site,
     lineage: work.lineage && JSON.stringify(work.lineage),
     about: work.about && JSON.stringify(work.about),
   });
   if (state === 'taken') throw groupIdInUse(group);
-  if (state !== 'opening') return undefined;
+  if (state === 'open' || state === 'closed') return undefined;
+  if (state !== 'opening') throw groupOfAnother(group, state);
   if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
   const keepsData = work.keepsData && (await hasRoomForData(redis, children));
   const messages: Outgoing[] = [];
@@ -301,6 +305,24 @@ async function* storedMessages(
   }
 }
 
+const OTHER_OWNERS = {
+  workflow: ['another workflow', 'Give the Group ID a prefix that differs between the workflows.'],
+  node: ['another Fan Out node', 'Give the Group ID a prefix that differs between the nodes.'],
+  call: [
+    'an earlier call of this node',
+    'Set the Group ID option to a value that differs for each item, loop pass and call of this workflow.',
+  ],
+} as const;
+
+function groupOfAnother(group: string, owner: keyof typeof OTHER_OWNERS): ValidationError {
+  const [name, remedy] = OTHER_OWNERS[owner];
+  return new ValidationError(
+    'Group ID',
+    `"${group}" belongs to ${name}, so no task was sent`,
+    remedy,
+  );
+}
+
 const openGroupScript = luaScript(__dirname, 'openGroup', {
   keys: GROUP_KEYS,
   args: {
@@ -316,10 +338,11 @@ const openGroupScript = luaScript(__dirname, 'openGroup', {
     origin: lua.text,
     mayBeFormer: lua.flag,
     place: lua.text,
+    site: lua.optional(lua.text),
     lineage: lua.optional(lua.text),
     about: lua.optional(lua.text),
   },
-  reply: lua.reply<'opening' | 'open' | 'closed' | 'taken'>(),
+  reply: lua.reply<'opening' | 'open' | 'closed' | 'taken' | keyof typeof OTHER_OWNERS>(),
 });
 
 const addChildrenScript = luaScript(__dirname, 'addChildren', {

@@ -14,7 +14,7 @@ import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../domain/se
 import type { TaskTenant } from '../domain/task';
 import { readSettings } from '../core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
-import { messageFor } from '../dispatch/sendTask';
+import { messageFor, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../messages/encode';
 import { type JsonObject, sha256 } from '../core/json';
 import { isBlank, textIn } from '../core/values/text';
@@ -72,6 +72,8 @@ export interface FanOutWork {
    * parent task, the real ID is generated, and this value only tells apart groups from the same node and item.
    */
   readonly groupId?: string | undefined;
+  /** Makes the fan-out fail, instead of sending nothing, if it finds the group of another site. */
+  readonly site?: FanOutSite | undefined;
   /** ID of the queue that receives the join task. Used only if there is no parent task. */
   readonly queueId?: string | undefined;
   readonly join?: {
@@ -92,6 +94,16 @@ export interface FanOutWork {
   readonly dispatch?: DispatchOptions | undefined;
   /** Only validates the children. Nothing is stored or sent. */
   readonly dryRun?: boolean | undefined;
+}
+
+/** Where a Fan Out node runs. */
+export interface FanOutSite {
+  /** The IDs of the node's workflow, and of the workflows that called it. */
+  readonly workflows: readonly string[];
+  readonly node: string;
+  /** The outermost execution, and the call of the node within it. */
+  readonly execution: string;
+  readonly call: string;
 }
 
 /** Options for a group that has no join task: the calling execution waits, and continues when the group closes. */
@@ -188,6 +200,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       },
       origin: parent ? 'event' : origin,
       place: work.place,
+      site: work.site && JSON.stringify({ ...work.site, plan: work.groupId && planOf(children) }),
       queueId,
       settings: continuation ? { ...settings, deduplicationMs: keptMs } : settings,
       join,
@@ -292,6 +305,15 @@ function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: Group
 /** Length of a group ID that is derived from a hash, in hex digits. */
 const ID_DIGITS = 32;
 const MAX_ID_BYTES = 200;
+
+/** Returns the ID of the group that a workflow calls `groupId`. */
+export function groupIdIn(workflowId: string, groupId: string): string {
+  const id = `${groupId}@${workflowId}`;
+  return Buffer.byteLength(id) <= MAX_ID_BYTES ? id : sha256(id).slice(0, ID_DIGITS);
+}
+
+const planOf = (children: readonly Prepared[]): string =>
+  sha256(children.map(({ request, fingerprint }) => `${request.routingKey} ${fingerprint}`).join());
 
 function groupIdOf(
   { parent, place, groupId }: FanOutWork,

@@ -40,6 +40,8 @@ const FIELDS = {
   /** The requester and the call site of the fan-out, by which `openGroup.lua` recognises a repeated fan-out. */
   origin: text('origin'),
   place: text('place'),
+  /** Where the last Fan Out node that opened or found the group ran: see `openGroup.lua`. */
+  site: text('site'),
   /** The number of children. */
   total: number('total'),
 

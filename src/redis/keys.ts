@@ -414,6 +414,8 @@ export class Keys {
   /** String: exists until a trigger settles a task of the HTTP API (see `accepted.ts`). The queue may have no ID yet. */
   readonly accepted = (queue: string, key: string, vhost: string) =>
     `${this.base}:accepted:${short(JSON.stringify([vhost, queue, key]))}`;
+  /** Hash: how often the sub-workflows of an execution have sent the same thing. See `occurrences.ts`. */
+  readonly occurrences = (execution: string) => `${this.base}:occurrences:${execution}`;
   /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set of warnings, scored by expiry. Each warning names an internal n8n API that a running process lacks. */

@@ -16,6 +16,7 @@ import { signerOf } from '../redis/signingKeys';
 import { registeredQueue } from '../queues/queues';
 import { markAccepted } from '../tasks/accepted';
 import { type TaskReport, viewTask } from '../tasks/getTask';
+import { resendsFrom } from '../tasks/knownTasks';
 import { locate } from '../tasks/locate';
 import { STATUSES } from '../tasks/status';
 import type { IntakeQueue, IntakeSettings } from './intakeSettings';
@@ -174,9 +175,12 @@ export class Intake {
     if (!queue) return { state: STATUSES.sent, attempt: 0 };
     // Read the mark first. Otherwise a task that is settled between the two reads would have neither record nor mark.
     const mark = redis.keys.accepted(name, key, queue.vhost);
-    const isSent = marked !== MARKED || (await redis.ask((client) => client.exists(mark))) === 1;
+    const sentAt = await redis.ask((client) => client.get(mark));
+    const isSent = marked !== MARKED || sentAt !== null;
     const found = await locate(redis, { queueId: queue.queueId, key, scope: { match: 'key' } });
-    const { report } = await viewTask(redis, found, { isSent });
+    const { report, record } = await viewTask(redis, found, { isSent });
+    if (Number(sentAt) > resendsFrom(record, queue.consumer))
+      return { state: STATUSES.sent, attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, result_omitted, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;

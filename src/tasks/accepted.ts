@@ -1,4 +1,4 @@
-import { DAY_MS } from '../core/time';
+import { currentTime, DAY_MS } from '../core/time';
 import type { Delivery } from '../domain/message';
 import { HEADER } from '../domain/names';
 import type { RedisClient } from '../redis/client';
@@ -13,9 +13,10 @@ import { parseQueueId } from '../redis/keys';
 /** Ends the mark of a message that no trigger settles, as in a purged queue. It exceeds the longest delay. */
 const TTL_MS = 14 * DAY_MS;
 
+/** The mark holds the time of sending, as Unix time in ms. Release 1.2.0 stored 1. */
 export function markAccepted(redis: RedisClient, queue: string, key: string, vhost: string): void {
   const mark = redis.keys.accepted(queue, key, vhost);
-  redis.ask((client) => client.set(mark, 1, 'PX', TTL_MS)).catch(() => undefined);
+  redis.ask((client) => client.set(mark, currentTime(), 'PX', TTL_MS)).catch(() => undefined);
 }
 
 export function unmarkAccepted(redis: RedisClient, queueId: string, { headers }: Delivery): void {

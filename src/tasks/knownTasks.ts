@@ -2,10 +2,27 @@ import { findMessage } from '../conversations/lookup';
 import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
-import { hasFingerprint, readTask } from '../redis/taskRecord';
+import { decodeTask, hasFingerprint, readTask, type TaskRecord } from '../redis/taskRecord';
 import { queuesIn, type RegisteredQueue } from '../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
+
+/**
+ * Returns from when a message with an ended task's content runs again (Unix time in ms), or Infinity. This predicts the
+ * decision of `resends.lua`, for senders and lookups.
+ */
+export function resendsFrom(
+  {
+    state,
+    endedAt = Infinity,
+    canceledAt = endedAt,
+    allowsResend,
+  }: TaskRecord<'state' | 'endedAt' | 'canceledAt' | 'allowsResend'>,
+  { runsResends = false }: { readonly runsResends?: boolean | undefined } = {},
+): number {
+  if (state === 'canceled' && (runsResends || allowsResend)) return canceledAt;
+  return state === 'dead_lettered' && runsResends ? endedAt : Infinity;
+}
 
 /**
  * Lets a sender check whether a task already exists. Covers only queues whose trigger uses the same Redis as the
@@ -20,11 +37,19 @@ export class KnownTasks {
   ) {}
 
   /** Predicts whether this task would be dropped as a duplicate. The trigger makes the final decision on delivery. */
-  readonly isKnown: TaskQuestion = async (...task) => {
-    const found = await this.find(...task);
+  readonly isKnown = async (
+    queue: string,
+    key: string,
+    fingerprint: string,
+    sender?: string,
+  ): Promise<boolean> => {
+    const found = await this.find(queue, key, fingerprint);
     // A task is not a duplicate while an update for its key is waiting in `nextMessage`. For example, the record has
     // content A, update B is waiting, and A is sent again. B runs first, so the second A counts as new content.
     if (!found || found.nextMessage !== undefined) return false;
+    const isRetry =
+      sender !== undefined && sender === found.sender && sender.split(':')[0] !== found.canceledBy;
+    if (resendsFrom(found, found) < Infinity && !isRetry) return false;
     return found.endedAt === undefined || currentTime() - found.endedAt <= found.deduplicationMs;
   };
 
@@ -40,16 +65,28 @@ export class KnownTasks {
     const [known, ...others] = queues.filter((one) => one.queue === queue);
     if (!known || others.length > 0) return undefined;
     const task = { queueId: known.queueId, key };
-    const deduplicationMs = known.consumer?.deduplicationMs ?? Infinity;
+    const { deduplicationMs = Infinity, runsResends = false } = known.consumer ?? {};
     const message =
       known.consumer?.hasConversations && (await this.withRedis((redis) => messageOf(redis, task)));
     if (message)
-      return message.fingerprint === fingerprint ? { ...message, deduplicationMs } : undefined;
+      return message.fingerprint === fingerprint
+        ? { ...message, deduplicationMs, runsResends }
+        : undefined;
     const record = await this.withRedis((redis) =>
-      readTask(redis, task, 'fingerprint', 'state', 'endedAt', 'nextMessage'),
+      readTask(
+        redis,
+        task,
+        'fingerprint',
+        'state',
+        'endedAt',
+        'nextMessage',
+        'sender',
+        'canceledBy',
+        'allowsResend',
+      ),
     );
     if (!hasFingerprint(record, fingerprint)) return undefined;
-    return { ...record, deduplicationMs };
+    return { ...record, deduplicationMs, runsResends };
   }
 }
 
@@ -60,5 +97,5 @@ async function messageOf(redis: RedisClient, { queueId, key }: TaskName) {
   const { fingerprint, run, closedAt } = message;
   const record =
     run === undefined ? undefined : await readTask(redis, { queueId, key: run }, 'state');
-  return { fingerprint, state: record?.state, endedAt: closedAt, nextMessage: undefined };
+  return { ...decodeTask({}), fingerprint, state: record?.state, endedAt: closedAt };
 }

@@ -11,6 +11,7 @@ import {
 import { matchesBinding } from '../rabbitmq/routing';
 import type { RedisClient } from '../redis/client';
 import { hasFingerprint, readTask } from '../redis/taskRecord';
+import { resendsFrom } from './knownTasks';
 import { locateAnywhere } from './locate';
 
 /**
@@ -26,6 +27,7 @@ export interface SentTask {
   readonly message_id?: string;
   readonly fingerprint?: string;
   readonly due_at?: string;
+  readonly duplicate?: boolean;
   /** Present if the task comes from the output of Task: Get. */
   readonly first_seen?: string;
   /** This field and the next two are present if the task comes from a dead letter. */
@@ -64,10 +66,19 @@ export class SentTasks {
       'endedAt',
       'sentAt',
       'pastMessages',
+      'state',
+      'canceledAt',
+      'allowsResend',
+      'messageId',
     );
     const differs = fingerprint && record.fingerprint && !hasFingerprint(record, fingerprint);
     const isOutdated = record.endedAt !== undefined && record.endedAt + windowMs < sent.from;
-    if (!differs && !isOutdated) return { queueId, isRecent };
+    const isResend =
+      messageId !== undefined &&
+      messageId !== record.messageId &&
+      !task.duplicate &&
+      resendsFrom(record, consumer) < sent.from;
+    if (!differs && !isOutdated && !isResend) return { queueId, isRecent };
     const isDue = !dueAt || Date.parse(dueAt) < currentTime();
     const hasRun =
       (messageId && record.pastMessages?.includes(messageId)) ||

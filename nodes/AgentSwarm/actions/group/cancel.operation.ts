@@ -26,10 +26,10 @@ export const cancelGroupOperation = passThroughOperation({
     ),
   },
   options: { reach: reachOption },
-  prepare({ values, reach, operator }) {
+  prepare({ context, values, reach, operator }) {
     return async (index) => {
       const { groupId, stopExecution: stop } = values(index);
-      const group = requireGroupId(groupId);
+      const group = await requireGroupId(context, groupId);
       await reach.check({ kind: 'group', name: group });
       return { group_id: group, recorded: await cancelGroupAs(operator, group, stop) };
     };

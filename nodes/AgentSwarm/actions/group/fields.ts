@@ -1,6 +1,9 @@
-import { ValidationError } from '../../../../src/internal';
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { groupIdIn, readGroupRecord, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';
+import { requireRedis } from '../../credentials';
 
 export const groupIdField = field.text(
   'Group ID',
@@ -12,9 +15,21 @@ export const groupIdField = field.text(
   },
 );
 
-/** @throws ValidationError when the field is empty */
-export function requireGroupId(groupId: string | undefined): string {
-  if (groupId !== undefined) return groupId;
+/**
+ * Returns the ID of the group that the field names. That can also be the Group ID option of a Fan Out in this workflow.
+ *
+ * @throws ValidationError when the field is empty
+ */
+export async function requireGroupId(
+  context: IExecuteFunctions,
+  groupId: string | undefined,
+): Promise<string> {
+  if (groupId !== undefined) {
+    const own = groupIdIn(context.getWorkflow().id ?? '', groupId);
+    const withRedis = await requireRedis(context);
+    const { state } = await withRedis((redis) => readGroupRecord(redis, own, 'state'));
+    return state ? own : groupId;
+  }
   throw new ValidationError(
     'Group ID',
     'is empty',

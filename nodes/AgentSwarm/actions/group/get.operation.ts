@@ -54,7 +54,7 @@ export const getGroupOperation: Operation = {
       const requests = new Set<string>();
       return async (index) => {
         const { output, returnAll, limit = DEFAULT_LIMIT, offset = 0, ...given } = values(index);
-        const groupId = requireGroupId(given.groupId);
+        const groupId = await requireGroupId(context, given.groupId);
         await reach.check({ kind: 'group', name: groupId });
         // Skip a request that an earlier input item has already made. This is common after a Run in Parallel node,
         // whose output items share a group ID.

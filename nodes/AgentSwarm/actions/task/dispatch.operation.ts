@@ -1,5 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
+import { countEarlier, isSubWorkflow, readSender } from '../../../executions/calls';
+import { readTaskOwner } from '../../../executions/taskOwner';
 import { behaviourOf } from '../../../shared/versions';
 import {
   dispatch,
@@ -8,10 +10,13 @@ import {
   dispatchSchema,
   type DispatchSettings,
   isBlank,
+  isObject,
   KnownTasks,
   missingQueueOf,
   RejectedError,
   SAMPLED_REQUESTS,
+  type TaskTenant,
+  tenantMark,
   textIn,
   ValidationError,
   withCounts,
@@ -74,7 +79,10 @@ const taskId = field.text('Task ID', 'Identifies the task in the dashboard, logs
 
 const optionFields = {
   taskId: shownIf({ '/deduplicateBy': ['content', 'custom'] }, taskId),
-  tenant: taskField.tenant,
+  tenant: {
+    ...taskField.tenant,
+    description: `${taskField.tenant.description ?? ''}. From node version 4, it defaults to the tenant of the current task.`,
+  },
   delaySeconds: field.number(
     'Delay (Seconds)',
     'How long to wait before the task enters the queue, up to 777,600 (9 days)',
@@ -127,6 +135,8 @@ const form = {
   ),
   data: {
     ...taskField.data,
+    description:
+      'The JSON object that the worker receives as "data". From node version 4, the default leaves out the headers of a Webhook item. Before that, use {{ $json.body }}, because headers may contain secrets.',
     toolDefault: fromAi('data', 'What the agent needs to know: a small JSON object', {
       fallback: '{}',
     }),
@@ -254,6 +264,10 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const reach = withRedis && run.reach;
   const checkRef = await reach?.refs();
   const watchFile = fileWatcher(context, 'Ref');
+  const count = context.getInputData().length;
+  const ownerOf = behaviour.inheritsTenant ? await readTaskOwner(finder, count) : undefined;
+  const inherited = new Map<number, TaskTenant | undefined>();
+  const omitsHeaders = behaviour.omitsWebhookHeaders && hasDefaultData(context);
   const byContent = new Set<number>();
   const callbackUrls = new Map<number, string | undefined>();
   const readRequest = (index: number): DispatchRequest => {
@@ -261,7 +275,12 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     if (behaviour.rejectsEmptyTaskId && item.deduplicateBy === 'task_id' && isBlank(item.taskId)) {
       throw new ValidationError('Task ID', 'is empty', 'Enter an ID, or deduplicate by content.');
     }
-    const typed = requestOf(item, traceparent(index), timeZone);
+    const data = omitsHeaders ? withoutWebhookHeaders(item.data) : item.data;
+    const typed = requestOf({ ...item, data }, traceparent(index), timeZone);
+    if (ownerOf && isBlank(typed.tenant)) {
+      inherited.set(index, ownerOf(index)?.tenant);
+      typed.tenant = inherited.get(index)?.name;
+    }
     const request = behaviour.normalisesIntentAndTenant
       ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
       : typed;
@@ -271,7 +290,6 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     watchFile(index, request);
     return request;
   };
-  const count = context.getInputData().length;
   const sampled = readFirst(isTest(context) ? Math.min(count, SAMPLED_REQUESTS) : 0, readRequest);
   // Store the samples while the tasks are sent. Otherwise an unavailable Redis would be waited for twice.
   const keeping = keepSamples(context, [...sampled.values()], {
@@ -289,6 +307,13 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
         highest = Math.max(highest, round);
         return round;
       },
+      sender: readSender(context, finder),
+      tenantMark: (index, { reference, exchange }) =>
+        tenantMark(inherited.get(index), reference.tenant, exchange),
+      ...(isSubWorkflow(context) && {
+        countEarlier: (...asked) => countEarlier(context, ...asked),
+        spansCalls: behaviour.tellsCallsApart && !isTool(context),
+      }),
       place: placeOf(context),
       node: context.getNode().id,
       withFingerprint: behaviour.returnsFingerprint,
@@ -319,6 +344,19 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       ? toItemResult(context, result)
       : { ok: false, error: mentionSamples(result.error, sampledQueues) },
   );
+}
+
+function hasDefaultData(context: IExecuteFunctions): boolean {
+  const { data } = context.getNode().parameters;
+  return typeof data === 'string' && data.replace(/\s/g, '') === '={{$json}}';
+}
+
+/** Request headers can contain secrets, and they differ between the repeats of one event. */
+function withoutWebhookHeaders(data: unknown): unknown {
+  if (!isObject(data) || !['params', 'query', 'headers'].every((name) => isObject(data[name])))
+    return data;
+  const { headers: _headers, ...others } = data;
+  return others;
 }
 
 /** Reads the first requests by index. Omits an invalid item, which fails when its turn to be sent comes. */

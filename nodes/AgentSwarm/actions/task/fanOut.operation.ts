@@ -1,13 +1,20 @@
-import type { INodeExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
   fanOut,
   type FanOutWork,
   getChildren,
+  groupIdIn,
   queueIdOfQueue,
   withPublisher,
 } from '../../../../src/internal';
-import { originOfExecution } from '../../../executions/origin';
+import {
+  callsOf,
+  countEarlier,
+  isSubWorkflow,
+  outermostExecution,
+} from '../../../executions/calls';
+import { originOfExecution, placeOf } from '../../../executions/origin';
 import { isTool } from '../../../internals/execution';
 import { brokerOf } from '../../../shared/credentials';
 import { hintOnce } from '../../../shared/hints';
@@ -61,6 +68,33 @@ async function describeUnsent(
   return `${failed} of ${children} tasks could not be sent. ${reason ?? 'Group: Get returns the reasons.'}`;
 }
 
+/** Returns what tells a group from the node's other groups, and from those of other nodes. */
+async function identityOf(
+  context: IExecuteFunctions,
+  { groupId, parent, withRedis }: PlannedGroup['work'],
+  nth: number,
+): Promise<Pick<FanOutWork, 'groupId' | 'place' | 'site'>> {
+  const node = context.getNode();
+  const { scopesGroupId, tellsCallsApart } = behaviourOf(node);
+  // Include the run index, so that a node in a loop creates a new group on each iteration.
+  let place = `${node.id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)} ${nth}`;
+  if (tellsCallsApart && parent && groupId === undefined && isSubWorkflow(context)) {
+    const subject = `${parent.key} ${place}`;
+    place += ` ${await withRedis((redis) => countEarlier(context, redis, subject, nth))}`;
+  }
+  const isScoped = scopesGroupId && groupId !== undefined;
+  return {
+    place,
+    groupId: isScoped ? groupIdIn(context.getWorkflow().id ?? '', groupId) : groupId,
+    site: {
+      workflows: (await callsOf(context)).workflows,
+      node: node.id,
+      execution: await outermostExecution(context),
+      call: `${placeOf(context)} ${nth}`,
+    },
+  };
+}
+
 /**
  * Returns a function that sends one group of child tasks, and returns its output item. When the group finishes, a
  * follow-up (join) task goes to a queue.
@@ -71,8 +105,6 @@ function sender(
   const { context, values } = run;
   // Node versions 1 and 2 store Join Queue under Options.
   const legacyJoinQueue = run.parameters.text('options.joinQueue', 'Join Queue');
-  // Include the run index, so that a node in a loop creates a new group on each iteration.
-  const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
   return async ({ work, token, reach, items, nth }) => {
     const item = values(items[0] ?? 0);
     const joinQueue = item.joinQueue ?? legacyJoinQueue(items[0] ?? 0);
@@ -80,12 +112,13 @@ function sender(
       token || joinQueue === undefined
         ? undefined
         : await work.withRedis((redis) => queueIdOfQueue(redis, joinQueue));
+    const identity = await identityOf(context, work, nth);
     const group = await withPublisher(await brokerOf(context), (publisher) =>
       fanOut({
         ...work,
         publisher,
         origin: originOfExecution(context),
-        place: `${place} ${nth}`,
+        ...identity,
         queueId,
         dryRun: token?.test,
       }),
