@@ -261,6 +261,7 @@ export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
+export { mustEnd, STOP_WARNINGS, type StopState } from './tasks/executionStops';
 export { queryTask, viewTask } from './tasks/getTask';
 export type { CanceledByName } from './tasks/cancellations/cancelByName';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';

@@ -16,6 +16,7 @@ import {
   withRedis,
   type WithRedis,
 } from '../../src/internal';
+import { obeyStop } from '../executions/stopWatch';
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
@@ -86,6 +87,13 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   await meterTasks(context, items, isHeld, redis);
   const held = items.filter(isHeld);
   await watchPaidNodes(context, redis, held);
+  obeyStop(context, () =>
+    redis.then(
+      (settings): WithRedis =>
+        (operation) =>
+          withRedis(settings, operation),
+    ),
+  );
   return held;
 }
 

@@ -207,6 +207,9 @@ export function liveTokenOf(delivery: string): LiveToken | undefined {
   return token.test ? undefined : token;
 }
 
+export const liveTokensIn = (items: readonly INodeExecutionData[]): LiveToken[] =>
+  deliveriesOf(items).flatMap((delivery) => liveTokenOf(delivery) ?? []);
+
 type TokenContext = Pick<
   IExecuteFunctions,
   'getMode' | 'addExecutionHints' | 'getExecutionCancelSignal'

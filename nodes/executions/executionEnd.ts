@@ -11,6 +11,7 @@ import {
 import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { registerCaller } from './failExecution';
 import { readRunError } from './runError';
+import { obeyStop } from './stopWatch';
 import { taskOutputsOf } from './taskOutputs';
 import {
   afterExecution,
@@ -183,7 +184,10 @@ export function followResumed(
   openRedis: () => Promise<WithRedis | undefined>,
 ): void {
   const mode = context.getMode();
-  if (isTest(context) || (mode !== 'trigger' && mode !== 'retry')) return;
+  if (isTest(context)) return;
+  if ((mode === 'trigger' || mode === 'integrated') && isStartedByTask(context))
+    obeyStop(context, openRedis);
+  if (mode !== 'trigger' && mode !== 'retry') return;
   if (isStartedByTask(context)) registerCaller(context);
   onExecutionEnd(context, async (end) => {
     const tokens = ownDeliveries(context).flatMap((one) => liveTokenOf(one) ?? []);

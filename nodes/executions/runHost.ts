@@ -17,8 +17,9 @@ import {
   readStartItems,
   type SavedExecution,
 } from '../internals/savedExecution';
+import { stopExecution } from '../internals/stopExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
-import { deliveryOf, liveTokenOf } from './deliveryFinder';
+import { liveTokensIn } from './deliveryFinder';
 import { behaviourOf } from '../shared/versions';
 import { taskOutputsOf } from './taskOutputs';
 import { readUnmeteredAfterWait } from './unmetered/findings';
@@ -54,7 +55,13 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
       }
     },
     endOf: (execution) => readExecutionEnd(context, execution),
-    isForeign: (execution, key) => isForeign(context, execution, key),
+    async isForeign(execution, key) {
+      // A missing record proves nothing, because n8n may have deleted the task's own execution.
+      const items = await readStartItems(context, execution);
+      return items.length > 0 && !keysOf(items).includes(key);
+    },
+    tasksOf: async (execution) => keysOf(await readStartItems(context, execution)),
+    stop: (execution) => stopExecution(context, execution),
     readiness: (waiting) => readinessOf(context, waiting),
     resume: (waiting) => resumeExecution(context, waiting),
     async wasStopped(waiting) {
@@ -64,18 +71,8 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   };
 }
 
-/**
- * Returns whether the execution with this ID was started for something other than this task. A missing record returns
- * false, because n8n may have deleted the task's own execution.
- */
-async function isForeign(
-  context: ITriggerFunctions,
-  execution: string,
-  key: string,
-): Promise<boolean> {
-  const deliveries = (await readStartItems(context, execution)).map(({ json }) => deliveryOf(json));
-  return deliveries.length > 0 && !deliveries.some((one) => one && liveTokenOf(one)?.key === key);
-}
+const keysOf = (items: readonly INodeExecutionData[]): string[] =>
+  liveTokensIn(items).map(({ key }) => key);
 
 /**
  * Stops the trigger after n8n's Engine 2.0 has rejected an execution. The task is not at fault, so it is requeued

@@ -63,6 +63,11 @@ export const INTERNALS = {
     effect:
       'A workflow timeout counts as a stop by a user, or after a Wait node as a success, and is not retried.',
   },
+  execution_stop: {
+    problem: 'ExecutionService.stop or ExecutionRepository.find is missing',
+    effect:
+      'Cancel cannot stop a suspended execution or a sub-workflow, and reports the stop as unconfirmed.',
+  },
   execution_retry: {
     problem: 'hooks.retryOf and resumeToken are missing',
     effect: 'A manually retried execution may dispatch its tasks again.',

@@ -41,11 +41,17 @@ export function afterNode(context: object, handler: (node: string) => Promise<vo
  * is thrown from a hook that n8n runs outside its per-node error handling (observed in n8n 2.0 and 2.40).
  */
 export function failBeforeNextNode(context: object, error: Error): void {
-  additionalData(context).hooks?.addHandler?.('nodeExecuteBefore', (_node, run) => {
-    // The hook also fires for sub-nodes, whose runs have `inputOverride`. Skip those, because n8n would only log the
-    // error.
-    if (!('inputOverride' in run)) throw error;
+  guardNodes(context, () => {
+    throw error;
   });
+}
+
+/** Calls `guard` before each node. An error that it throws fails the execution, as in `failBeforeNextNode`. */
+export function guardNodes(context: object, guard: () => Promise<void>): void {
+  // The hook also fires for sub-nodes, whose runs have `inputOverride`. Skip those, because n8n would only log the error.
+  additionalData(context).hooks?.addHandler?.('nodeExecuteBefore', (_node, run) =>
+    'inputOverride' in run ? undefined : guard(),
+  );
 }
 
 /** Returns when the workflow timeout expires, as Unix time in ms, or undefined if there is no timeout. */

@@ -49,6 +49,8 @@ const JOBS = {
   outcomes: 'idle',
   /** Detects the end of executions that waited at a Wait node. */
   waitingTasks: 'idle',
+  /** Stops the executions of canceled tasks. */
+  executionStops: 'idle',
   /** Publishes retries early, after Retry Now or an outage. */
   releasedRetries: 'idle',
   /** Publishes the join task of each closed group. */

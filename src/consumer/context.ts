@@ -21,6 +21,7 @@ import type { WaitForRedis } from '../redis/client';
 import { renewalJob } from '../redis/renewer';
 import { signerOf } from '../redis/signingKeys';
 import { CancelCheck } from '../tasks/cancellations/cancelCheck';
+import { executionStopsJob } from '../tasks/executionStops';
 import { IdWriter } from '../tasks/ids/idWriter';
 import { TaskLeases } from '../tasks/leases';
 import { ListWriter } from '../tasks/lists/listWriter';
@@ -265,6 +266,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     leases: renewalJob(taskLeases, settings.leaseMs / 3),
     outcomes: outcomesJob(options, taskLeases, settling, path.settled),
     joins: joinsJob(options, publisher),
+    executionStops: executionStopsJob(options),
     resumes: resumesJob(options),
     lists: lists.flushJob(),
     listRepair: lists.repairJob(),

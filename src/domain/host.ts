@@ -107,6 +107,10 @@ export interface RunHost {
    * nothing to do with the task.
    */
   isForeign?(execution: string, taskKey: string): Promise<boolean>;
+  /** Returns the keys of the tasks that an execution started with; none if the host has no such execution. */
+  readonly tasksOf?: (execution: string) => Promise<string[]>;
+  /** Stops a running or suspended execution and its sub-workflows. Returns false if it had ended by itself. */
+  readonly stop?: (execution: string) => Promise<boolean>;
   /** Called before `resume`. If this method is omitted, every execution is considered ready. */
   readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**

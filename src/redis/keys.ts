@@ -128,6 +128,11 @@ export class Keys {
   readonly outcomes = (queueId: string) => `${this.ofQueue(queueId)}:outcomes`;
   /** Channel: keys of tasks that a user has stopped. */
   readonly stops = (queueId: string) => `${this.ofQueue(queueId)}:stops`;
+  /** Hash: the `StopState` of each execution of a task that must end. See `executionStops.ts`. */
+  readonly stopStates = (queueId: string, key: string) =>
+    `${this.ofQueue(queueId)}:stop-states:${short(key)}`;
+  /** Sorted set and channel: the executions that a trigger has yet to stop, scored by due time (Unix time in ms). */
+  readonly dueStops = (queueId: string) => `${this.ofQueue(queueId)}:due-stops`;
   /** Channel: announces that a task has started or ended, to wake other deliveries with the same idempotency key. */
   readonly changedTasks = (queueId: string) => `${this.ofQueue(queueId)}:changed-tasks`;
   /** The keys for a tenant's limits. See `tenantPermits.lua`. */

@@ -177,6 +177,8 @@ const FIELDS = {
   responseCacheKey: text('answers'),
   /** No further LLM request may start, because a user stopped the task or a new chat message interrupted it. */
   isStopped: flag('stop'),
+  /** The task's execution issued the Cancel, so the stop of its parent does not reach it either. */
+  isSpared: flag('spared'),
   /** LLM usage of all attempts. Undefined if the task made no LLM request and ran no node with untracked costs. */
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** The cost in `usage`, in billionths of a dollar. */

@@ -11,6 +11,7 @@ import { END_KEYS, RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
 import { afterEnd } from './afterEnd';
 import { REMEMBER_CANCELED_MS } from './cancellations/store';
+import type { ExecutionStops } from './executionStops';
 
 /*
  * Cancellation walks down a swarm: from a task to the groups that it fanned out, and from each group to the children
@@ -31,6 +32,8 @@ export interface Canceled {
 export interface CancelOptions {
   /** Whether to abort the in-flight LLM requests of the canceled tasks, and reject further requests. */
   readonly stop: boolean;
+  /** If set, the executions of the canceled tasks are ended too. */
+  readonly executions?: ExecutionStops | undefined;
   /** Set if a cancellation was stored for the task's name. It does not apply to descendants. */
   readonly date?: CancelDate | undefined;
 }
@@ -128,11 +131,13 @@ async function cancelTree(
   which: 'known' | 'also if unknown' | { readonly fence: number },
 ): Promise<Canceled | undefined> {
   const { keys } = redis;
-  const [reply, membership, childGroups] = await cancelTaskScript.run(
+  const [reply, membership, childGroups, execution] = await cancelTaskScript.run(
     redis,
     {
       task: keys.task(queueId, key),
       pendingOutcomes: keys.pendingOutcomes(queueId),
+      stopStates: keys.stopStates(queueId, key),
+      dueStops: keys.dueStops(queueId),
       ...keys.ends(queueId),
       ...keys.retrySets(queueId),
     },
@@ -141,12 +146,15 @@ async function cancelTree(
       outcomes: keys.outcomes(queueId),
       taskKey: key,
       stops: options.stop ? keys.stops(queueId) : undefined,
+      endsExecution: options.executions !== undefined,
+      spared: ` ${options.executions?.spared.join(' ') ?? ''} `,
       skipsUnknown: which === 'known',
       date: date && JSON.stringify(date),
       waitingFence: typeof which === 'object' ? which.fence : undefined,
     },
   );
   if (reply === 'skipped') return undefined;
+  if (execution) options.executions?.add({ queueId, key }, execution);
   const groups = await childGroupsOf(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
   if (reply === 'canceled' || reply === 'already') {
@@ -163,15 +171,29 @@ async function cancelTree(
 
 type Reply =
   | [kind: 'skipped']
-  | [kind: Canceled['state'] | 'already', membership: string, childGroups: string];
+  | [
+      kind: Canceled['state'] | 'already',
+      membership: string,
+      childGroups: string,
+      execution?: string,
+    ];
 
 const cancelTaskScript = luaScript(__dirname, 'cancelTask', {
-  keys: { task: lua.key, pendingOutcomes: lua.key, ...END_KEYS, ...RETRY_KEYS },
+  keys: {
+    task: lua.key,
+    pendingOutcomes: lua.key,
+    stopStates: lua.key,
+    dueStops: lua.key,
+    ...END_KEYS,
+    ...RETRY_KEYS,
+  },
   args: {
     ttlMs: lua.number,
     outcomes: lua.text,
     taskKey: lua.text,
     stops: lua.optional(lua.text),
+    endsExecution: lua.flag,
+    spared: lua.text,
     skipsUnknown: lua.flag,
     date: lua.optional(lua.text),
     waitingFence: lua.optional(lua.numeral),
