@@ -3,6 +3,8 @@
  *
  * This is not a public API: any name here can change or disappear in any release.
  */
+export { cancelOneTask, outlastTimestamps, type Stop } from './actions/cancel';
+export { cancelAllAs } from './actions/cancelAll';
 export {
   type DeadLetterTarget,
   discardDeadLetters,
@@ -12,7 +14,7 @@ export { Operator } from './actions/operator';
 export { pauseQueueAs, resumeQueueAs, retryQueueAs } from './actions/queues';
 export { controlRateLimit } from './actions/rateLimits';
 export { cancelGroupAs } from './actions/swarms';
-export { cancelOneTask, retryTasks } from './actions/tasks';
+export { retryTasks } from './actions/tasks';
 export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
 export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
@@ -255,7 +257,13 @@ export {
   type Waits,
 } from './rateLimiter/waitForCapacity';
 export { checkRedis } from './redis/check';
-export { withRedis, type WithRedis, withRedisIfFast, withRedisOf } from './redis/client';
+export {
+  type RedisClient,
+  withRedis,
+  type WithRedis,
+  withRedisIfFast,
+  withRedisOf,
+} from './redis/client';
 export { readGroupRecord } from './redis/groupRecord';
 export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
@@ -263,11 +271,12 @@ export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { mustEnd, STOP_WARNINGS, type StopState } from './tasks/executionStops';
 export { queryTask, viewTask } from './tasks/getTask';
-export type { CanceledByName } from './tasks/cancellations/cancelByName';
+export { type CanceledByName, type CancelQuery } from './tasks/cancellations/cancelByName';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export {
   findMatches,
+  interpretCancelName,
   interpretName,
   isKnown,
   locate,

@@ -8,6 +8,7 @@ import { getGroupOperation } from './actions/group/get.operation';
 import { deletePayloadOperation } from './actions/payload/delete.operation';
 import { loadPayloadOperation } from './actions/payload/load.operation';
 import { storePayloadOperation } from './actions/payload/store.operation';
+import { cancelAllOperation } from './actions/queue/cancelAll.operation';
 import { pauseQueueOperation } from './actions/queue/pause.operation';
 import { resumeQueueOperation } from './actions/queue/resume.operation';
 import { retryQueueNowOperation } from './actions/queue/retryNow.operation';
@@ -74,5 +75,6 @@ export const OPERATIONS = {
     pause: pauseQueueOperation,
     resume: resumeQueueOperation,
     retryNow: retryQueueNowOperation,
+    cancelAll: cancelAllOperation,
   },
 } as const satisfies Record<string, Record<string, Operation>>;

@@ -119,6 +119,14 @@ export const PAYLOAD: FrozenOperations = {
 };
 
 export const QUEUE: FrozenOperations = {
+  cancelAll: {
+    queue: FROM_LIST,
+    tasksOf: { default: 'queue', choices: ['tenant', 'queue'] },
+    tenant: { default: '', required: true, show: { tasksOf: ['tenant'] } },
+    dryRun: false,
+    finalNotice: { type: 'notice', default: '', show: { dryRun: [false] } },
+    options: { fields: { vhost: '/' } },
+  },
   pause: { queue: FROM_LIST, options: { fields: { vhost: '/' } } },
   resume: { queue: FROM_LIST, options: { fields: { vhost: '/' } } },
   retryNow: { queue: FROM_LIST, options: { fields: { vhost: '/' } } },

@@ -127,6 +127,10 @@ const SINCE = {
   inheritsTenant: 4,
   /** A Group ID belongs to its workflow. */
   scopesGroupId: 4,
+  /** Cancel applies to all tasks that were sent with a name, and to no later one. An unknown name is `pending`. */
+  cancelsWhatWasSent: 4,
+  /** Stop Execution ends the execution, instead of only aborting its LLM requests. */
+  cancelEndsExecution: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

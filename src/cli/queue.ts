@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 
+import { cancelAllAs } from '../actions/cancelAll';
 import type { Operator } from '../actions/operator';
 import { pauseQueueAs, type QueueReport, resumeQueueAs, retryQueueAs } from '../actions/queues';
 import { retryTasks } from '../actions/tasks';
@@ -10,9 +11,11 @@ import { ANY_NAME, locate } from '../tasks/locate';
 import { describeRetryNow, isReleased, reportRetryNow, keyToRetry } from '../tasks/retryNow';
 import {
   type ActionFlags,
+  brokerSettings,
   type Exit,
   formatJson,
   formatLines,
+  hasServer,
   operatorOf,
   type Terminal,
   withActionFlags,
@@ -21,13 +24,17 @@ import {
 interface Flags extends ActionFlags {
   readonly vhost?: string;
   readonly all?: boolean;
+  readonly tenant?: string;
+  readonly yes?: boolean;
 }
 
-/** Registers `agent-swarm queue pause | resume | retry-now`. */
+/** Registers `agent-swarm queue pause | resume | retry-now | cancel-all`. */
 export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit): void {
   const parent = program
     .command('queue')
-    .description('Pause or resume a queue, or run its scheduled retries now.');
+    .description(
+      'Pause or resume a queue, run its scheduled retries now, or cancel its waiting tasks.',
+    );
   const add = (name: string, description: string) =>
     withActionFlags(
       parent
@@ -55,6 +62,32 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
   add('resume', 'Resume processing tasks.').action((queue: string, flags: Flags) =>
     run(queue, flags, resumeQueueAs),
   );
+  add(
+    'cancel-all',
+    'Cancel the queued, delayed and retrying tasks. Without --yes, only counts them and exits with 1.',
+  )
+    .option('--tenant <tenant>', 'only the tasks of this tenant')
+    .option('--rabbitmq <url>', 'RabbitMQ URL, to count the queued tasks (env: RABBITMQ_URL)')
+    .option('--yes', 'confirm the cancellation, which cannot be undone')
+    .action((queue: string, flags: Flags) =>
+      run(queue, flags, async (operator, queueId) => {
+        const broker = hasServer('rabbitmq', flags, terminal.env)
+          ? brokerSettings(flags, terminal.env)
+          : undefined;
+        const report = await cancelAllAs(operator, {
+          queueId,
+          tenant: flags.tenant,
+          broker,
+          dryRun: !flags.yes,
+        });
+        if (flags.yes) return report;
+        return {
+          ...report,
+          lines: [...report.lines, 'Nothing was canceled. Add --yes to confirm.'],
+          isComplete: false,
+        };
+      }),
+    );
   add('retry-now', 'Run scheduled retries now. Exits with 1 if a retry cannot be released.')
     .argument('[tasks...]', 'keys, task IDs, refs or chat IDs')
     .option('--all', 'all scheduled retries of the queue')

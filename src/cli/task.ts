@@ -1,17 +1,25 @@
 import { type Command, Option } from 'commander';
 
+import { cancelOneTask, END_EXECUTIONS, outlastTimestamps } from '../actions/cancel';
 import type { Operator } from '../actions/operator';
-import { cancelOneTask } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
-import { withRedis } from '../redis/client';
+import type { RedisClient } from '../redis/client';
 import { parseQueueId } from '../redis/keys';
-import { type RegisteredQueue, registeredQueues } from '../queues/queues';
+import { queueIdOfQueue, type RegisteredQueue, registeredQueues } from '../queues/queues';
+import type { CanceledByName, CancelQuery } from '../tasks/cancellations/cancelByName';
+import { STOP_WARNINGS } from '../tasks/executionStops';
 import { formatProgress } from '../tasks/taskProgress';
 import { formatConversation, queryTask, type TaskReport } from '../tasks/getTask';
 import type { HistoryEvent } from '../tasks/history';
-import { interpretName, type Located, locateInEach } from '../tasks/locate';
+import {
+  findMatches,
+  interpretCancelName,
+  interpretName,
+  isKnown,
+  locateInEach,
+} from '../tasks/locate';
 import { WAITS } from '../tasks/status';
 import {
   type ActionFlags,
@@ -21,7 +29,6 @@ import {
   formatJson,
   formatLines,
   operatorOf,
-  redisSettings,
   type Terminal,
   withRedisFlags,
 } from './options';
@@ -56,69 +63,116 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
         'ref',
       ]),
     )
-    .option('--tenant <tenant>', 'tenant, if several use the same chat ID; "" for none')
-    .option('--client <client>', 'API client, if several use the same chat ID; "" for none')
+    .option('--tenant <tenant>', 'tenant of the chat, or of the tasks to cancel; "" for none')
+    .option('--client <client>', 'API client of the chat, or of the tasks to cancel; "" for none')
     .option('--json', 'print JSON')
     .option(
       '--cancel',
-      'cancel a task that a trigger has already received; a running execution continues',
+      'cancel the task, and queued tasks with the same name; a running execution continues',
     )
-    .option('--stop', 'like --cancel, and also abort its metered LLM requests')
+    .option('--stop', 'like --cancel, and also stop its execution')
     .addOption(byOption());
   withRedisFlags(command).action(async (key: string, flags: Flags) => {
-    const tasks = await findTasks(key, flags, terminal);
+    const operator = operatorOf(flags, terminal);
+    const canceled = flags.cancel || flags.stop ? await cancel(operator, key, flags) : undefined;
+    const warning = canceled?.stop && STOP_WARNINGS[canceled.stop];
+    if (warning) {
+      terminal.error(formatLines([warning]));
+      exit(1);
+    }
+    if (canceled?.isPending) {
+      const { queue, vhost } = parseQueueId(canceled.queueId);
+      const lines = [
+        `${key} in queue ${queue} of ${vhost}: pending`,
+        PENDING,
+        ...(flags.keyType ? [] : [NO_REF]),
+      ];
+      return terminal.out(
+        flags.json ? formatJson([{ queue, vhost, key, state: 'pending' }], 2) : formatLines(lines),
+      );
+    }
+    const tasks = await operator.withRedis((redis) => findTasks(redis, key, flags, canceled));
     if (flags.json) terminal.out(formatJson(tasks, 2));
     else if (tasks.length > 0) terminal.out(tasks.map(formatTask).join('\n'));
     else {
       terminal.out(
-        `Task "${key}" not found. Check the key. A task has no record before its first delivery, and the record may expire after the Deduplication Window.\n`,
+        `Task "${key}" not found. Check the key. A task has no record before its first delivery, and the record may expire after the Deduplication Window.${flags.cancel || flags.stop ? ' To cancel a task that is still in RabbitMQ, add --queue.' : ''}\n`,
       );
     }
     if (tasks.length === 0) exit(1);
   });
 }
 
-/** Finds at most one task in each queue, and cancels it if the flags say so. */
-async function findTasks(name: string, flags: Flags, terminal: Terminal): Promise<FoundTask[]> {
-  return await withRedis(redisSettings(flags, terminal.env), async (redis) => {
-    const queues = (await registeredQueues(redis))
-      .filter(
-        ({ queue, vhost }) => (flags.queue ?? queue) === queue && (flags.vhost ?? vhost) === vhost,
-      )
-      .sort((one, other) => one.queue.localeCompare(other.queue));
-    const queueIds = queues.map(({ queueId }) => queueId);
-    const found = await locateInEach(redis, queueIds, { key: name, ...interpretName(flags) });
-    if (flags.cancel || flags.stop) await cancel(operatorOf(flags, terminal), name, found, flags);
-    const reports = queues.flatMap(({ queueId, lanes: _lanes, report: _report, ...shown }) =>
-      found
-        .filter((task) => task.queueId === queueId)
-        .map(async (task) => ({
-          ...shown,
-          ...(await queryTask(redis, task, { namesWaits: !flags.json })),
-        })),
-    );
-    return await Promise.all(reports);
-  });
+const PENDING = '  No trigger has received such a task. If one has been sent, it will not run.';
+const NO_REF = '  If this is a ref, nothing is canceled: add --key-type ref.';
+
+async function queuesOf(redis: RedisClient, flags: Flags): Promise<RegisteredQueue[]> {
+  return (await registeredQueues(redis))
+    .filter(
+      ({ queue, vhost }) => (flags.queue ?? queue) === queue && (flags.vhost ?? vhost) === vhost,
+    )
+    .sort((one, other) => one.queue.localeCompare(other.queue));
 }
 
-async function cancel(
-  operator: Operator,
+/** Finds at most one task in each queue, or the task that was just canceled. */
+async function findTasks(
+  redis: RedisClient,
   name: string,
-  [task, ...others]: readonly Located[],
   flags: Flags,
-): Promise<void> {
-  if (!task) return;
-  if (others.length > 0) {
-    const queues = [task, ...others].map(({ queueId }) => parseQueueId(queueId).queue).join(', ');
-    const kind = task.key === name ? 'key' : 'ID';
-    const problem = `is missing: ${others.length + 1} queues have a task with the ${kind} "${name}" (${queues})`;
+  canceled: CanceledByName | undefined,
+): Promise<FoundTask[]> {
+  const queues = await queuesOf(redis, flags);
+  const queueIds = queues.map(({ queueId }) => queueId);
+  const found = canceled?.task
+    ? [canceled.task]
+    : await locateInEach(redis, queueIds, { key: name, ...interpretName(flags) });
+  const reports = queues.flatMap(({ queueId, lanes: _lanes, report: _report, ...shown }) =>
+    found
+      .filter((task) => task.queueId === queueId)
+      .map(async (task) => ({
+        ...shown,
+        ...(await queryTask(redis, task, { namesWaits: !flags.json })),
+      })),
+  );
+  return await Promise.all(reports);
+}
+
+/** Returns undefined if neither the flags nor Redis tell the task's queue. */
+async function cancel(operator: Operator, key: string, flags: Flags) {
+  const name = { key, ...interpretCancelName(flags) };
+  const queueId = await operator.withRedis((redis) => queueToCancelIn(redis, name, flags));
+  if (queueId === undefined) return undefined;
+  const stop = flags.stop ? END_EXECUTIONS : false;
+  const result = await cancelOneTask(operator, { ...name, queueId }, stop, {
+    isSingle: !flags.keyType,
+  });
+  await outlastTimestamps(operator, queueId);
+  return { ...result, queueId };
+}
+
+async function queueToCancelIn(
+  redis: RedisClient,
+  { key, kinds, scope }: Omit<CancelQuery, 'queueId'>,
+  flags: Flags,
+): Promise<string | undefined> {
+  const queueIds = (await queuesOf(redis, flags)).map(({ queueId }) => queueId);
+  for (const kind of kinds) {
+    const found = await Promise.all(
+      queueIds.map((queueId) =>
+        findMatches(redis, { queueId, key, scope: { match: scope?.match } }, kind),
+      ),
+    );
+    const known = queueIds.filter((_id, at) => found[at]?.matches.some(isKnown));
+    if (known.length === 1) return known[0];
+    if (known.length === 0) continue;
+    const queues = known.map((queueId) => parseQueueId(queueId).queue).join(', ');
     throw new ValidationError(
       '--queue',
-      problem,
+      `is missing: ${known.length} queues have a task with the ${kind === 'key' ? 'key' : 'ID'} "${key}" (${queues})`,
       'Add the queue and --vhost. Nothing was canceled.',
     );
   }
-  await cancelOneTask(operator, task, flags.stop ?? false);
+  return flags.queue && (await queueIdOfQueue(redis, flags.queue, flags.vhost));
 }
 
 /** Formats a task's state and history. Each event gets one line, with the time elapsed since the previous event. */

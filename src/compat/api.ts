@@ -133,7 +133,9 @@ export const cancelByName = (
   kinds: readonly NameKind[],
   stop: boolean,
 ): Promise<CanceledByName> =>
-  cancelName(redis, { ...task, kinds }, { stop, cancelsAhead: true, isSingle: true });
+  cancelName(redis, { ...task, kinds }, { stop, cancelsAhead: true, isSingle: true }).then(
+    ({ task: _task, ...result }) => result,
+  );
 
 export const cancelTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<Canceled> =>
   cancelQueried(redis, { queueId, key }, false);

@@ -1,8 +1,6 @@
-import { randomUUID } from 'node:crypto';
-
 import type { Job } from '../core/jobs';
 import type { EmitEvent } from '../domain/events';
-import { type Controls, removeTrigger, sendHeartbeat } from '../queues/controls';
+import { type Controls, newTriggerId, removeTrigger, sendHeartbeat } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
 
 /** The heartbeat interval. Each heartbeat also reads the pause state, in case a pub/sub notification was lost. */
@@ -25,7 +23,7 @@ type PauseListener = (isPaused: boolean) => Promise<void> | void;
  * known state applies.
  */
 export class ControlWatcher {
-  private readonly id = randomUUID();
+  private readonly id = newTriggerId();
   private readonly listeners = new Set<PauseListener>();
   private known: Controls = { pauseId: '', pause: undefined, trial: '', lateMs: 0 };
   private lastSync: Promise<unknown> = Promise.resolve();

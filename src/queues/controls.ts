@@ -1,6 +1,9 @@
+import { randomUUID } from 'node:crypto';
+
 import { shellCommand } from '../core/commands';
 import { sleep } from '../core/retryWhileUnavailable';
 import { truncate } from '../core/text';
+import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
@@ -118,6 +121,26 @@ export async function sendHeartbeat(
 ): Promise<Controls> {
   const { id, validMs, pauseId } = trigger;
   return await run(redis, queueId, { action: 'heartbeat', trigger: id, validMs, pauseId });
+}
+
+/**
+ * The ID of a trigger that applies Cancel All ends with this mark.
+ *
+ * @compat 1.2.0 peer
+ */
+const CURRENT_MARK = '+';
+
+export const newTriggerId = (): string => randomUUID() + CURRENT_MARK;
+
+/** Counts the queue's running triggers of release 1.2.0. */
+export async function countOlderTriggers(redis: RedisClient, queueId: string): Promise<number> {
+  const fields = await redis.ask((client) => client.hgetall(redis.keys.controls(queueId)));
+  return Object.entries(fields).filter(
+    ([name, expiry]) =>
+      name.startsWith('trigger:') &&
+      !name.endsWith(CURRENT_MARK) &&
+      parseInt(expiry, 10) > currentTime(),
+  ).length;
 }
 
 export async function removeTrigger(

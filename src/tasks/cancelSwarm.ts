@@ -34,7 +34,7 @@ export interface CancelOptions {
   readonly stop: boolean;
   /** If set, the executions of the canceled tasks are ended too. */
   readonly executions?: ExecutionStops | undefined;
-  /** Set if a cancellation was stored for the task's name. It does not apply to descendants. */
+  /** Decides which later messages are resends. It does not apply to descendants. */
   readonly date?: CancelDate | undefined;
 }
 

@@ -81,6 +81,7 @@ export class KnownTasks {
         'endedAt',
         'nextMessage',
         'sender',
+        'canceledAt',
         'canceledBy',
         'allowsResend',
       ),

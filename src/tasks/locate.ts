@@ -89,6 +89,12 @@ export function interpretName(
   return { kinds: (match ?? tenant ?? client) === undefined ? anyName : ['key'], scope };
 }
 
+/** Like `interpretName`, for Cancel. There, Tenant and API Client narrow every kind of name, not only a chat ID. */
+export const interpretCancelName: typeof interpretName = (options, anyName) => ({
+  kinds: interpretName({ keyType: options.keyType }, anyName).kinds,
+  scope: interpretName(options).scope,
+});
+
 export const isKnown = (found: Located): boolean =>
   found.kind === 'task' ||
   found.kind === 'message' ||

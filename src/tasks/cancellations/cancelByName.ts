@@ -39,6 +39,8 @@ export interface CancelByNameOptions extends Omit<CancelOptions, 'date'>, Pick<C
 export interface CanceledByName extends Canceled {
   /** The key of a task that was found by its task ID or ref. */
   readonly key?: string;
+  /** Selects the task or chat message that this result describes. */
+  readonly task?: TaskQuery;
   /** Set if Redis knows no such task. One that has been sent will be dropped if it arrives. */
   readonly isPending?: true;
 }
@@ -68,7 +70,7 @@ export async function cancelByName(
   await store(redis, query, { matches, kinds, scope, storedIn }, date);
   // Look again. A trigger may have leased a task after the first lookup, but before the cancellation was stored.
   const late = kinds.map((kind) =>
-    matchesWithin(redis, { queueId: storedIn, key: query.key }, kind, scope),
+    matchesWithin(redis, { ...query, queueId: storedIn }, kind, scope),
   );
   const done = new Set<string>();
   let result: CanceledByName | undefined;
@@ -82,7 +84,7 @@ export async function cancelByName(
       date,
     });
     if (!result || (one.canceled && !result.canceled))
-      result = { ...one, ...(!isByKey && { key: found.key }) };
+      result = { ...one, task: found, ...(!isByKey && { key: found.key }) };
   }
   result ??= await cancelUnknown(redis, query, { ...options, date });
   // Let the clock advance, so that a task that is sent right after this call is newer than the cancellation.
@@ -166,12 +168,12 @@ async function resolve(
 
 async function firstMatches(
   redis: RedisClient,
-  { queueId, key, kinds }: CancelQuery,
+  { queueId, kinds, ...name }: CancelQuery,
   scope: CancelScope,
 ): Promise<CancelMatch[]> {
   for (const storedIn of [queueId, ...(await earlierQueues(redis, queueId))]) {
     for (const kind of kinds) {
-      const matches = await matchesWithin(redis, { queueId: storedIn, key }, kind, scope);
+      const matches = await matchesWithin(redis, { ...name, queueId: storedIn }, kind, scope);
       if (matches.length > 0) return matches;
     }
   }

@@ -1,6 +1,6 @@
 import { jsonIn, isObject } from '../../core/json';
 import { textIn } from '../../core/values/text';
-import type { TaskName } from '../../domain/task';
+import type { TaskName, TaskQuery } from '../../domain/task';
 import type { RedisClient } from '../../redis/client';
 import { hasFingerprint, readTask } from '../../redis/taskRecord';
 import { findMatches, isKnown, type Located, type NameKind } from '../locate';
@@ -37,11 +37,12 @@ export const ownerOfChat = ({ tenant, client }: Owner): Owner => ({
 /** Returns the known tasks within the scope that have the name as one kind. */
 export async function matchesWithin(
   redis: RedisClient,
-  name: TaskName,
+  name: TaskQuery,
   kind: NameKind,
   scope: CancelScope,
 ): Promise<CancelMatch[]> {
-  const { matches } = await findMatches(redis, { ...name, scope: { match: 'key' } }, kind);
+  const match = name.scope?.match === 'delivery' ? 'delivery' : 'key';
+  const { matches } = await findMatches(redis, { ...name, scope: { match } }, kind);
   const read = async (found: Located): Promise<CancelMatch[]> => {
     const record = await readTask(
       redis,

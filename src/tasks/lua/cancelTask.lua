@@ -6,7 +6,7 @@
 -- ARG.endsExecution: also ask the triggers to stop the task's execution (see executionStops.ts)
 -- ARG.spared: the executions that must not be stopped, each between spaces
 -- ARG.skipsUnknown: do nothing if the task has no record
--- ARG.date: the `CancelDate` as JSON, if a cancellation was stored for the task's name
+-- ARG.date: the `CancelDate` as JSON, if any
 -- ARG.waitingFence: do nothing unless the task has this fencing token, and waits for an attempt or its execution
 -- Reply:
 --   1. `canceled`, `already` (canceled before), `done`, `dead_lettered` or `skipped`

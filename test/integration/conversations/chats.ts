@@ -6,7 +6,7 @@ import { queueIdOfQueue } from '../../../src/queues/queues';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer } from '../../../src/server/server';
 import { queryTask } from '../../../src/tasks/getTask';
-import { cancelQueried } from '../../../src/tasks/cancel';
+import { cancelQueried } from '../../../src';
 import { dispatchAll } from '../../support/dispatchAll';
 import { hostOf, report, SUCCEEDED } from '../../support/groupWorld';
 import { type Receiver, startReceiver } from '../../support/receiver';

@@ -2,6 +2,7 @@ import { cancelGroupAs } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
 import { reachOption } from '../../reach';
+import { reportStop, stopOf } from '../../stop';
 import { groupIdField, requireGroupId } from './fields';
 
 export const cancelGroupOperation = passThroughOperation({
@@ -21,7 +22,7 @@ export const cancelGroupOperation = passThroughOperation({
     },
     stopExecution: field.flag(
       'Stop Executions',
-      'Whether to also stop running tasks by aborting their metered LLM requests. If off, their executions run to completion.',
+      'Whether to also stop the running and suspended executions of the tasks, except this one. Before node version 4, this only aborts their metered LLM requests.',
       { default: true },
     ),
   },
@@ -31,7 +32,8 @@ export const cancelGroupOperation = passThroughOperation({
       const { groupId, stopExecution: stop } = values(index);
       const group = await requireGroupId(context, groupId);
       await reach.check({ kind: 'group', name: group });
-      return { group_id: group, recorded: await cancelGroupAs(operator, group, stop) };
+      const result = await cancelGroupAs(operator, group, await stopOf(context, stop));
+      return { group_id: group, recorded: result.canceled, ...reportStop(context, result.stop) };
     };
   },
 });

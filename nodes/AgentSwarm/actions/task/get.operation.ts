@@ -42,7 +42,7 @@ export const getOperation = itemOperation({
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
           message:
-            task.entered || detectsKeyType
+            task.triedIds || detectsKeyType
               ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
               : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the Key Type option to Task ID.`,
           location: 'outputPane',

@@ -1,21 +1,21 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import {
+  type CancelQuery,
+  interpretCancelName,
   interpretName,
   isKnown,
   locate,
   type Located,
   memoize,
-  type NameKind,
   type NameQuery,
   queueIdOfQueue,
   SentTasks,
-  type TaskName,
   unknownTaskIn,
   ValidationError,
   type WithRedis,
 } from '../../../../src/internal';
-import { genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
+import { genuineToken, tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField, vhostField } from '../../../shared/queueFields';
 import { behaviourOf } from '../../../shared/versions';
@@ -88,11 +88,8 @@ export const targetOptions = {
 type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
 
 export type TargetTask = Located & {
-  /**
-   * What the user entered in the Key field. `kinds` lists the types of identifier that were searched, such as task IDs.
-   * Absent if only keys and chat IDs were searched, or if the caller is an AI agent with restricted access.
-   */
-  readonly entered?: TaskName & { readonly kinds: readonly NameKind[] };
+  /** Whether the Key field was also tried as a task ID or ref, without restrictions. */
+  readonly triedIds?: boolean;
   /** Set if the task was sent recently. If Redis has no record of such a task, the task is still queued. */
   readonly queued?: { readonly due_at: string | undefined };
 };
@@ -110,9 +107,7 @@ export function readTarget(
   withRedis: WithRedis,
   read: typeof tokenIn = genuineToken,
 ): ForItem<TargetTask | 'test'> {
-  const queueIdOf = memoize((queue: string, vhost: string | undefined) =>
-    withRedis((redis) => queueIdOfQueue(redis, queue, vhost)),
-  );
+  const queueIdOf = queueIds(withRedis);
   const find = (query: NameQuery) => withRedis((redis) => locate(redis, query));
   const isChange = read !== genuineToken;
   const previous = readPrevious(context, withRedis, isChange);
@@ -123,7 +118,7 @@ export function readTarget(
       if (queue === undefined) throw isEmpty('Queue');
       if (key === undefined) throw isEmpty('Key');
       const item = (name: string) => ({ kind: 'task', name, queue }) as const;
-      const { kinds, scope } = interpret(context, options);
+      const { kinds, scope } = interpretName(...nameOptions(context, options));
       const ids = kinds.filter((kind) => kind !== 'key');
       const named = async () => ({ key, queueId: await queueIdOf(queue, options.vhost) });
       const mayReach = await reach.limits();
@@ -140,8 +135,7 @@ export function readTarget(
         // whose chat ID equals the key of a task that the agent sent.
         return await find({ ...(await named()), key: own, scope: { match: 'key' } });
       }
-      const entered = { ...(await named()), kinds };
-      return { ...(await find({ ...entered, scope })), ...(ids.length > 0 && { entered }) };
+      return { ...(await find({ ...(await named()), kinds, scope })), triedIds: ids.length > 0 };
     }
     const delivery = await finder.find(index, options.delivery).catch(() => {
       throw new ValidationError(
@@ -152,6 +146,62 @@ export function readTarget(
     });
     const token = await read(context, delivery, withRedis);
     return token.test ? 'test' : await find({ ...token, scope: { match: 'delivery' } });
+  };
+}
+
+const queueIds = (withRedis: WithRedis) =>
+  memoize((queue: string, vhost: string | undefined) =>
+    withRedis((redis) => queueIdOfQueue(redis, queue, vhost)),
+  );
+
+/** Like `readTarget`, but returns a name where Cancel must also reach the tasks that are still in RabbitMQ. */
+export function readCancelTarget(
+  run: Run<TargetField>,
+  withRedis: WithRedis,
+): ForItem<TargetTask | CancelQuery | 'test'> {
+  const { context, values, reach } = run;
+  const target = readTarget(run, withRedis, tokenIn);
+  const [queueIdOf, previous, sentTasks] = [
+    queueIds(withRedis),
+    previousTaskReader(context),
+    new SentTasks(),
+  ];
+  const { cancelsWhatWasSent } = behaviourOf(context.getNode());
+  return async (index) => {
+    const { task, queue, key, options } = values(index);
+    if (task === 'key' && queue !== undefined && key !== undefined && !(await reach.limits())) {
+      const queueId = await queueIdOf(queue, options.vhost);
+      return { queueId, key, ...interpretCancelName(...nameOptions(context, options)) };
+    }
+    const given = task === 'input' && cancelsWhatWasSent ? previous(index) : undefined;
+    if (given?.sent) {
+      const { queueId, keyHolder } = await withRedis((redis) =>
+        sentTasks.locate(redis, given, options.vhost),
+      );
+      if (keyHolder !== 'later')
+        return {
+          queueId,
+          key: given.key,
+          scope: given.scope,
+          kinds: ['key'],
+          sent: { content: given.fingerprint },
+        };
+    }
+    const found = await target(index);
+    if (
+      found === 'test' ||
+      !cancelsWhatWasSent ||
+      task === 'delivery' ||
+      (task === 'input' && isKnown(found))
+    )
+      return found;
+    return {
+      queueId: found.queueId,
+      key: found.key,
+      scope: found.scope,
+      kinds: ['key'],
+      sent: { content: undefined },
+    };
   };
 }
 
@@ -188,10 +238,10 @@ function readPrevious(context: IExecuteFunctions, withRedis: WithRedis, isChange
  * Reads the options that say what Key is. A Tenant or API Client option that was added but left empty selects the
  * conversation that has no tenant or client.
  */
-function interpret(
+function nameOptions(
   context: IExecuteFunctions,
   { keyType, tenant, client }: FormValues<typeof targetOptions>,
-) {
+): Parameters<typeof interpretName> {
   const node = context.getNode();
   const added = (node.parameters.options ?? {}) as IDataObject;
   const options = {
@@ -199,7 +249,7 @@ function interpret(
     tenant: 'tenant' in added ? (tenant ?? '') : undefined,
     client: 'client' in added ? (client ?? '') : undefined,
   };
-  return interpretName(options, behaviourOf(node).detectsKeyType ? undefined : ['key']);
+  return [options, behaviourOf(node).detectsKeyType ? undefined : ['key']];
 }
 
 function isEmpty(label: string): ValidationError {

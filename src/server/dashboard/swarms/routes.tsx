@@ -6,6 +6,7 @@ import { currentTime } from '../../../core/time';
 import { listSwarms } from '../../../swarms/lookup';
 import { readOutline, type Selection } from '../../../swarms/outline';
 import { readSwarm, type Swarm } from '../../../swarms/swarm';
+import { STOP_WARNINGS } from '../../../tasks/executionStops';
 import type { App, Dashboard, Env } from '../dashboard';
 import { type Fields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
 import { Empty } from '../ui/cards';
@@ -97,7 +98,12 @@ export function swarmRoutes(app: App, dashboard: Dashboard): void {
       );
     }
     if (swarm.endedAt !== undefined) return alreadyEnded(context, swarm);
-    await cancelSwarmAs(dashboard.operatorOf(context), swarm, id);
-    return dashboard.redirect(context, swarmLink(swarm), { text: 'The swarm was canceled.' });
+    const stop = await cancelSwarmAs(dashboard.operatorOf(context), swarm, id);
+    const warning = stop && STOP_WARNINGS[stop];
+    const text = `The swarm was canceled.${warning ? ` ${warning}` : ''}`;
+    return dashboard.redirect(context, swarmLink(swarm), {
+      text,
+      isWarning: warning !== undefined,
+    });
   });
 }

@@ -188,7 +188,7 @@ export function cancelScreen(swarm: Swarm, withInput: boolean): Screen {
           icon="canceled"
           title={`Cancel "${name}" and its ${unfinished}?`}
           detail="This cannot be undone."
-          next={`Queued tasks are dropped, and the metered LLM requests of running tasks are aborted. ${parent}`}
+          next={`Queued tasks are dropped, and the executions of running tasks are stopped. ${parent}`}
         >
           <LinkButton href={swarmLink(swarm)}>Keep running</LinkButton>
           <ActionButton

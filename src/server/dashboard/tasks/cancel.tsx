@@ -2,13 +2,23 @@ import { randomUUID } from 'node:crypto';
 
 import type { FC } from 'hono/jsx';
 
-import { cancelOneTask, cancelTasks } from '../../../actions/tasks';
+import {
+  cancelOneTask,
+  cancelTasks,
+  END_EXECUTIONS,
+  outlastTimestamps,
+  type Stop,
+  type WithStop,
+} from '../../../actions/cancel';
 import { RejectedError } from '../../../core/errors';
 import { counted, figure } from '../../../core/format';
 import { setNewest } from '../../../core/maps';
 import { currentTime } from '../../../core/time';
+import type { CanceledByName } from '../../../tasks/cancellations/cancelByName';
+import { STOP_WARNINGS } from '../../../tasks/executionStops';
 import type { App, Dashboard } from '../dashboard';
-import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
+import { backOf, type Fields, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
+import type { Notice } from '../frame';
 import { Hidden, LinkButton } from '../ui/controls';
 import { Icon } from '../ui/icons';
 import { link, type Params } from '../ui/links';
@@ -17,15 +27,12 @@ import { MORE_MAY_MATCH, type SelectedTasks, selectedTasks } from './selection';
 
 const MAX_OPEN_CONFIRMATIONS = 20;
 
-const Consequences: FC = () => (
+export const Consequences: FC = () => (
   <>
-    <p>
-      A canceled task and its subtasks do not run again, and cannot be replayed. An execution that
-      has started continues.
-    </p>
+    <p>A canceled task and its subtasks do not run again, and cannot be replayed.</p>
     <label class="check">
       <input type="checkbox" name="stop" checked />
-      Also abort LLM requests
+      Also stop their executions
     </label>
   </>
 );
@@ -38,7 +45,8 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
       {label}…
     </summary>
     <form class="card body" method="post" action="cancel">
-      <Hidden fields={fields} />
+      <Hidden fields={{ ...fields, sent: 1 }} />
+      <p>This includes queued tasks with the same key.</p>
       <Consequences />
       <p>
         <button class="button danger">{label}</button>
@@ -46,6 +54,29 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
     </form>
   </details>
 );
+
+export const stopIn = (form: Fields): Stop => form.stop !== undefined && END_EXECUTIONS;
+
+export function cancelNotice({
+  state,
+  canceledGroups,
+  isPending,
+  stop,
+}: WithStop<CanceledByName>): Notice {
+  if (isPending)
+    return {
+      text: 'The cancellation is pending. No trigger has received such a task. If one has been sent, it will not run.',
+    };
+  const warning = stop && STOP_WARNINGS[stop];
+  const text =
+    state === 'canceled'
+      ? 'The task was canceled.'
+      : `The task had already ended${canceledGroups ? ', and its subtasks were canceled' : ''}. If it has been sent again, that task will not run.`;
+  return {
+    text: warning ? `${text} ${warning}` : text,
+    isWarning: warning !== undefined || (state !== 'canceled' && !canceledGroups),
+  };
+}
 
 export function cancelRoutes(app: App, dashboard: Dashboard): void {
   const { onlyIfAllowed } = dashboard;
@@ -58,18 +89,16 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
   app.post('/cancel', onlyIfAllowed, async (context) => {
     const form = await readForm(context);
     const { queue = '', key = '' } = form;
-    const stop = form.stop !== undefined;
     const task = { queueId: (await dashboard.queue(queue)).queueId, key, scope: scopeOf(form) };
+    const name = {
+      ...task,
+      kinds: ['key'],
+      sent: form.sent ? { content: undefined } : undefined,
+    } as const;
     const operator = dashboard.operatorOf(context);
-    const { state, canceledGroups } = await cancelOneTask(operator, task, stop);
-    const text =
-      state === 'canceled'
-        ? 'The task was canceled.'
-        : `The task had already ended${canceledGroups ? ', and its subtasks were canceled' : ''}.`;
-    return dashboard.redirect(context, link('task', taskParams(queue, task)), {
-      text,
-      isWarning: state !== 'canceled' && !canceledGroups,
-    });
+    const result = await cancelOneTask(operator, task.scope.message ? task : name, stopIn(form));
+    await outlastTimestamps(operator, task.queueId);
+    return dashboard.redirect(context, link('task', taskParams(queue, task)), cancelNotice(result));
   });
 
   app.post('/confirm-cancel', onlyIfAllowed, async (context) => {
@@ -112,13 +141,22 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
         'Select the tasks again.',
       );
     const { queues, count: confirmed, isCapped, until } = confirmation;
-    const stop = form.stop !== undefined;
     let canceled = 0;
-    for (const tasks of queues)
-      canceled += await cancelTasks(dashboard.operatorOf(context), tasks, until, stop);
+    let warning: string | undefined;
+    for (const tasks of queues) {
+      const { count, stop } = await cancelTasks(
+        dashboard.operatorOf(context),
+        tasks,
+        until,
+        stopIn(form),
+      );
+      canceled += count;
+      warning ??= stop && STOP_WARNINGS[stop];
+    }
     const caveats = [
       canceled < confirmed && `Skipped ${figure(confirmed - canceled)} that had already ended.`,
       isCapped && MORE_MAY_MATCH,
+      warning,
     ].filter(Boolean);
     return dashboard.redirect(context, backOf(form), {
       text: [`Canceled ${counted(canceled, 'task')}.`, ...caveats].join(' '),

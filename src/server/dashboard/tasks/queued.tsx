@@ -1,11 +1,14 @@
 import type { FC } from 'hono/jsx';
 
 import { duration, figure } from '../../../core/format';
+import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { healthOf, pauseButtonOf } from '../overview/queues';
 import { Callout } from '../ui/cards';
 import { LinkButton } from '../ui/controls';
+import { link } from '../ui/links';
 import { State } from '../ui/state';
 import { actionsColumn, Table } from '../ui/table';
+import { useView } from '../ui/view';
 import type { Status } from '../watcher';
 
 /**
@@ -28,6 +31,9 @@ export const QueuedTasks: FC<{ status: Status; queue: string | undefined }> = ({
         title="These tasks are still in RabbitMQ, which can count them but not list them."
         next="A task is listed once a trigger starts it, and a subtask always appears in its swarm. Tasks that were dispatched with a delay are not counted until they are due."
       >
+        {useView().mayAct && (
+          <LinkButton href={link('cancel-by-id', { queue: only })}>Cancel by ID…</LinkButton>
+        )}
         <LinkButton href="swarms">View swarms</LinkButton>
       </Callout>
       <Table
@@ -48,7 +54,14 @@ export const QueuedTasks: FC<{ status: Status; queue: string | undefined }> = ({
             cell: ({ oldest }) => (oldest ? duration(oldest * 1000) : '–'),
           },
           { title: 'Consumers', kind: 'number', cell: ({ consumers }) => figure(consumers) },
-          actionsColumn(pauseButtonOf),
+          actionsColumn((row: QueueSnapshot) => (
+            <span class="row whole">
+              {pauseButtonOf(row)}
+              <LinkButton look="small danger" href={link('cancel-all', { queue: row.queue })}>
+                Cancel all…<span class="hidden"> in {row.queue}</span>
+              </LinkButton>
+            </span>
+          )),
         ]}
       />
     </div>

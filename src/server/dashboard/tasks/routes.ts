@@ -1,6 +1,7 @@
 import type { App, Dashboard } from '../dashboard';
 import { link } from '../ui/links';
 import { cancelRoutes } from './cancel';
+import { cancelQueuedRoutes } from './cancelQueued';
 import { readTaskDetails } from './details';
 import { defaultState, listScreen } from './list';
 import { retryRoutes } from './retry';
@@ -44,4 +45,5 @@ export function taskRoutes(app: App, dashboard: Dashboard): void {
 
   retryRoutes(app, dashboard);
   cancelRoutes(app, dashboard);
+  cancelQueuedRoutes(app, dashboard);
 }

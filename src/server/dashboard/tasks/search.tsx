@@ -1,3 +1,5 @@
+import type { FC } from 'hono/jsx';
+
 import { shorten } from '../../../core/text';
 import { browse } from '../../../deadLetters/browse';
 import { shortId } from '../../../domain/taskTitle';
@@ -18,6 +20,7 @@ import { Empty, Note } from '../ui/cards';
 import { link } from '../ui/links';
 import { State, STATES } from '../ui/state';
 import { Table } from '../ui/table';
+import { useView } from '../ui/view';
 import { taskParams } from './address';
 import { idsOf } from './filter';
 
@@ -144,12 +147,21 @@ async function searchDeadLetters(dashboard: Dashboard, id: string): Promise<Hit[
   return hits;
 }
 
+const CancelOffer: FC<{ id: string }> = ({ id }) =>
+  useView().mayAct ? (
+    <>
+      {' '}
+      A queued task can still be <a href={link('cancel-by-id', { key: id })}>canceled by its ID</a>.
+    </>
+  ) : null;
+
 export function searchScreen(id: string, { hits, caveat }: SearchResult): Screen {
   const none = (
     <Empty icon="search" title="No task, swarm or dead letter has this ID">
       The task may still be queued or delayed in RabbitMQ, which cannot be searched, or its record
       may have expired after the trigger's Deduplication Window. To find a task by a part of its
       name, <a href={link('tasks', { text: id })}>filter the task lists</a>.
+      <CancelOffer id={id} />
     </Empty>
   );
   const table = (

@@ -77,9 +77,9 @@ export class SimulatedProcess {
       checkExchange: () => Promise.resolve(),
     });
     this.channel = new SimulatedChannel(broker, ++epochs);
-    // Do not poll for retries that should start early, or for a queue pause. Polling would make each test case several
-    // times slower. Both jobs still run on a notification or when the test asks.
-    const manual: JobName[] = ['releasedRetries', 'controls', ...manualJobs];
+    // Do not poll for retries that should start early, for a pause or for cancellations. Polling would make each test case
+    // several times slower. These jobs still run on a notification or when the test asks.
+    const manual: JobName[] = ['releasedRetries', 'controls', 'cancellations', ...manualJobs];
     this.ctx = createConsumerContext({
       jobs: new Jobs({ manual, onError: () => undefined }),
       settings,

@@ -9,7 +9,7 @@ import type { LiveToken } from '../../../../../src/domain/task';
 import { beginExecutionScript } from '../../../../../src/tasks/runningExecution';
 import { cancelTask } from '../../../../../src';
 import { reportOutcome, type NodeOutcome } from '../../../../../src/tasks/reportOutcome';
-import { cancelQueried } from '../../../../../src/tasks/cancel';
+import { cancelQueried } from '../../../../../src';
 import { readToken } from '../../../../../src/tasks/token';
 import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';

@@ -1,0 +1,22 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { type Stop, STOP_WARNINGS, type StopState } from '../../src/internal';
+import { callsOf } from '../executions/calls';
+import { hintOnce } from '../shared/hints';
+import { behaviourOf } from '../shared/versions';
+
+/** Returns what the Stop Execution field means for this node. */
+export async function stopOf(context: IExecuteFunctions, isOn: boolean): Promise<Stop> {
+  if (!isOn || !behaviourOf(context.getNode()).cancelEndsExecution) return isOn;
+  return { spared: (await callsOf(context)).executions };
+}
+
+/** Returns the output field for a stop, and warns if the execution may continue. */
+export function reportStop(
+  context: IExecuteFunctions,
+  stop: StopState | undefined,
+): { stop?: StopState } {
+  const warning = stop && STOP_WARNINGS[stop];
+  if (warning) hintOnce(context, warning, 'warning');
+  return stop ? { stop } : {};
+}
