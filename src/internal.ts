@@ -87,6 +87,8 @@ export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './dea
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter } from './deadLetters/deadLetter';
 export type { ReplayOptions } from './deadLetters/replay';
+export { deadLettersOf, describeLeftAlone, type LeftAlone } from './deadLetters/sources';
+export { describeSuperseded } from './deadLetters/superseded';
 export { dispatch, type DispatchResult } from './dispatch/dispatch';
 export { numberOccurrence } from './dispatch/occurrences';
 export {

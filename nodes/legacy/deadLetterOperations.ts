@@ -61,7 +61,13 @@ export const DEAD_LETTER: FrozenOperations = {
     ...SELECTION,
     options: {
       from21: { default: { dryRun: false } },
-      fields: { deadQueue: inSettings(''), reach: AGENT_ACCESS, dryRun: true, maxDeadLetters: 100 },
+      fields: {
+        deadQueue: inSettings(''),
+        reach: AGENT_ACCESS,
+        allSources: false,
+        dryRun: true,
+        maxDeadLetters: 100,
+      },
     },
   },
   getDeadLetter: {

@@ -131,6 +131,10 @@ const SINCE = {
   cancelsWhatWasSent: 4,
   /** Stop Execution ends the execution, instead of only aborting its LLM requests. */
   cancelEndsExecution: 4,
+  /** Dead Letter operations find the trigger's dead-letter queue, and keep to the named queue as Discard always does. */
+  selectsSourceQueue: 4,
+  /** Replay counts and warns of the updates that a newer one has superseded. */
+  warnsOfSuperseded: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

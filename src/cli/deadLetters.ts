@@ -1,6 +1,8 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 
 import { discardDeadLetters, replayDeadLetters } from '../actions/deadLetters';
+import { deadLettersOf, describeLeftAlone, type LeftAlone } from '../deadLetters/sources';
+import { describeSuperseded } from '../deadLetters/superseded';
 import { parseJson } from '../messages/body';
 import { messageOf, ValidationError } from '../core/errors';
 import type { Delivery } from '../domain/message';
@@ -20,6 +22,7 @@ import { formatDeadLetterJson, readOriginal } from '../deadLetters/copy';
 import type { DeadLetter, DeadLetterQueue, DeadLetterSummary } from '../deadLetters/deadLetter';
 import type { Discarded } from '../deadLetters/discard';
 import type { Replayed } from '../deadLetters/replay';
+import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import { withRedisOf } from '../redis/client';
 import {
   type ActionFlags,
@@ -44,6 +47,8 @@ type TextFilters = Pick<DeadLetterFilter, 'cause' | 'intent' | 'tenant' | 'key' 
 
 interface Flags extends ActionFlags, TextFilters {
   readonly deadQueue?: string;
+  readonly onlySource?: boolean;
+  readonly allSources?: boolean;
   readonly id?: readonly string[];
   readonly reason?: readonly string[];
   /** Minimum age in ms. `newerThan` is the maximum age in ms. */
@@ -64,13 +69,6 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
   const command = program
     .command('dead-letters')
     .description('List, replay and discard dead letters.');
-  const sourceOf = (queue: string, flags: Flags): DeadLetterQueue => ({
-    broker: brokerSettings(flags, terminal.env),
-    queue: flags.deadQueue ?? deadQueueOf(queue),
-    ...((flags.redis ?? terminal.env.REDIS_URL) && {
-      withRedis: withRedisOf(redisSettings(flags, terminal.env)),
-    }),
-  });
   const stopSignal = () => {
     const signal = terminal.stop?.();
     signal?.addEventListener('abort', () => {
@@ -85,7 +83,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     .option('--limit <count>', 'maximum number to list', parseCount, 50)
     .action(async (queue: string, flags: Flags) => {
       const options = { filter: filterOf(flags), limit: flags.limit };
-      const browsed = await browse(sourceOf(queue, flags), options);
+      const browsed = await browse(await sourceOf(queue, flags, terminal), options);
       terminal.out(flags.json ? formatJson(browsed, 2) : formatList(browsed));
     });
 
@@ -93,7 +91,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     .description('Show one dead letter with its reason, attempts, headers and body.')
     .argument('<id>', 'ID from the output of list')
     .action(async (queue: string, id: string, flags: Flags) => {
-      const source = sourceOf(queue, flags);
+      const source = await sourceOf(queue, flags, terminal);
       const deadLetter = await getDeadLetter(source, id);
       if (deadLetter) {
         terminal.out(
@@ -125,7 +123,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
           'Check them with --dry-run, then add --yes.',
         );
       }
-      const target = { source: sourceOf(queue, flags), logAs: { queue } };
+      const target = { source: await sourceOf(queue, flags, terminal), logAs: { queue } };
       const options = { ...selectionOf(flags), to, edit, withoutDeadline, perSecond };
       // Replay needs Redis. Report a missing URL as the error, not as a warning about the audit log.
       redisSettings(flags, terminal.env);
@@ -138,7 +136,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
   withSelection(command.command('discard'))
     .description('Delete dead letters. Prints each as a line of JSON.')
     .action(async (queue: string, flags: Flags) => {
-      const source = sourceOf(queue, flags);
+      const source = await sourceOf(queue, { ...flags, onlySource: true }, terminal);
       const { print, sync } = copyPrinter(terminal, source);
       const control = { signal: stopSignal(), beforeRemoval: sync };
       const [operator, target] = [operatorOf(flags, terminal), { source, logAs: { queue } }];
@@ -146,6 +144,30 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
       if (flags.json) terminal.error(formatJson(result));
       else terminal.error(formatResult(result, result.discarded, 'discarded', flags));
     });
+}
+
+/**
+ * Without `--dead-queue`, the command reads `<queue>.dead` while that has messages, and otherwise the trigger's
+ * dead-letter queue. The user may not know that the latter is shared, so other sources are then left out by default.
+ */
+async function sourceOf(queue: string, flags: Flags, { env }: Terminal): Promise<DeadLetterQueue> {
+  const broker = brokerSettings(flags, env);
+  const withRedis =
+    (flags.redis ?? env.REDIS_URL) ? withRedisOf(redisSettings(flags, env)) : undefined;
+  const named = flags.deadQueue ?? deadQueueOf(queue);
+  let source = await deadLettersOf({ broker, withRedis }, queue, flags.deadQueue);
+  if (
+    source.queue !== named &&
+    (await readQueueSnapshots(broker, [named])).queues.get(named)?.ready
+  )
+    source = await deadLettersOf({ broker, withRedis }, queue, named);
+  const isForAll = flags.allSources ?? (!flags.onlySource && source.queue === named);
+  return isForAll ? { ...source, only: undefined } : source;
+}
+
+function formatLeftAlone(result: LeftAlone): string[] {
+  const text = describeLeftAlone(result);
+  return text ? [`${text} To include them, use --all-sources.`] : [];
 }
 
 /**
@@ -190,7 +212,17 @@ const withSource = (command: Command): Command =>
   withServerFlags(
     command
       .argument('<queue>', 'task queue')
-      .option('--dead-queue <queue>', 'dead-letter queue (default: <queue>.dead)')
+      .option(
+        '--dead-queue <queue>',
+        'dead-letter queue (default: <queue>.dead or, if that is empty, the one that the trigger uses)',
+      )
+      .addOption(
+        new Option(
+          '--only-source',
+          'in a shared dead-letter queue, only the dead letters of <queue> (the default for discard)',
+        ).conflicts('allSources'),
+      )
+      .option('--all-sources', 'in a shared dead-letter queue, the dead letters of all queues')
       .option('--json', 'print JSON'),
   );
 
@@ -272,6 +304,7 @@ function formatList(browsed: Browsed<DeadLetterSummary>): string {
     ...(more > 0 ? [`... and ${more} more (--limit)`] : []),
     ...formatGroups(browsed.groups),
     `${matched} of ${browsed.looked_at} dead letters`,
+    ...formatLeftAlone(browsed),
   ]);
 }
 
@@ -301,10 +334,11 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
 }
 
 function formatReplayed(result: Replayed, flags: Flags): string {
-  const { replayed, done, failed, too_late: tooLate, problem, batch } = result;
+  const { replayed, done, failed, too_late: tooLate, problem, batch, superseded = 0 } = result;
   const notes = [
     tooLate > 0 &&
       `${tooLate} too late: the parents of these subtasks no longer wait, and will not get the results.`,
+    superseded > 0 && describeSuperseded(superseded),
     done > 0 && `${done} skipped: their tasks have succeeded since. Discard them.`,
     failed > 0 && `${failed} failed and remain in the queue. First error: ${problem ?? ''}`,
   ].filter((note) => note !== false);
@@ -314,7 +348,7 @@ function formatReplayed(result: Replayed, flags: Flags): string {
 
 /** @param count how many dead letters had the outcome. A dry run shows the number of matches instead */
 function formatResult(
-  { groups, matched, looked_at }: Replayed | Discarded,
+  { groups, matched, looked_at, ...result }: Replayed | Discarded,
   count: number,
   outcome: string,
   { dryRun }: Flags,
@@ -322,7 +356,7 @@ function formatResult(
   const line = dryRun
     ? `${matched} of ${looked_at} dead letters would be ${outcome}.`
     : `${count} of ${looked_at} dead letters ${outcome}.`;
-  return formatLines([...formatGroups(groups), line]);
+  return formatLines([...formatGroups(groups), line, ...formatLeftAlone(result)]);
 }
 
 const MAX_GROUP_VALUES = 8;

@@ -21,6 +21,7 @@ import {
 } from './deadLetter';
 import { DeadLetterIndex } from './deadLetterIndex';
 import { scanDeadLetters } from './scan';
+import { type LeftAlone, SourceFilter } from './sources';
 
 const MAX_AGE_MS = 366 * 24 * 3_600_000;
 
@@ -71,7 +72,7 @@ const browseSchema = z.object({
 
 export type BrowseOptions = z.input<typeof browseSchema>;
 
-export interface Browsed<Found> {
+export interface Browsed<Found> extends LeftAlone {
   /** The requested page of matches, oldest first. */
   readonly deadLetters: readonly Found[];
   /** Number of dead letters that were read, whether or not they matched. */
@@ -92,7 +93,7 @@ export async function browse(
   options: BrowseOptions,
 ): Promise<Browsed<DeadLetterSummary>> {
   const source = (await currentIndex(queue)) ?? inQueue(queue);
-  return await browseIn(source, options, (summary) => summary);
+  return await browseIn(queue, source, options, (summary) => summary);
 }
 
 /**
@@ -120,20 +121,27 @@ export async function browseForDisplay(
 ): Promise<Browsed<DeadLetterSummary | DeadLetter>> {
   const index = await currentIndex(queue);
   if (!index) return await browseQueue(queue, options);
-  const browsed = await browseIn(index, options, (summary) => summary);
+  const browsed = await browseIn(queue, index, options, (summary) => summary);
   const whole = await index.readWhole(browsed.deadLetters);
   return { ...browsed, deadLetters: browsed.deadLetters.map((one, at) => whole[at] ?? one) };
 }
 
 const browseQueue = (queue: DeadLetterQueue, options: BrowseOptions) =>
-  browseIn(inQueue(queue), options, (summary, message) => readWholeDeadLetter(message, summary));
+  browseIn(queue, inQueue(queue), options, (summary, message) =>
+    readWholeDeadLetter(message, summary),
+  );
 
 /** Like `browseWhole`, but includes the raw messages. The index does not store them, so this always scans the queue. */
 export async function copyDeadLetters(
   queue: DeadLetterQueue,
   options: BrowseOptions,
 ): Promise<DeadLetterCopy[]> {
-  const { deadLetters } = await browseIn(inQueue(queue), options, (_summary, message) => message);
+  const { deadLetters } = await browseIn(
+    queue,
+    inQueue(queue),
+    options,
+    (_summary, message) => message,
+  );
   const copies: DeadLetterCopy[] = [];
   for (const message of deadLetters) {
     const original = await readOriginal(message, queue.withRedis);
@@ -154,25 +162,27 @@ const inQueue = (queue: DeadLetterQueue): Source<[Delivery]> => ({
 });
 
 async function browseIn<Message extends unknown[], Found>(
+  queue: DeadLetterQueue,
   source: Source<Message>,
   options: BrowseOptions,
   read: (summary: DeadLetterSummary, ...message: Message) => Found,
 ): Promise<Browsed<Found>> {
   const { filter, limit, offset, untilLimit } = readSettings(browseSchema, options);
   const matches = matcher(filter);
+  const sources = new SourceFilter(queue);
   const deadLetters: Found[] = [];
   const counts = new DeadLetterCounts();
   const progress = { looked_at: 0, matched: 0 };
   await source.forEach((summary, ...message) => {
     progress.looked_at += 1;
-    if (!matches(summary)) return true;
+    if (!matches(summary) || !sources.admits(summary)) return true;
     progress.matched += 1;
     counts.add(summary);
     if (progress.matched > offset && deadLetters.length < limit)
       deadLetters.push(read(summary, ...message));
     return !untilLimit || deadLetters.length < limit;
   });
-  return { deadLetters, ...progress, groups: counts.groups };
+  return { deadLetters, ...progress, ...sources.report, groups: counts.groups };
 }
 
 /**
@@ -220,7 +230,7 @@ const READ_AGAIN_MS = 1000;
  * @throws ClosedError when the signal aborts
  */
 export async function hasDeadLetter(
-  queue: Required<DeadLetterQueue>,
+  queue: Required<Omit<DeadLetterQueue, 'only'>>,
   id: string,
   signal?: AbortSignal,
 ): Promise<boolean> {

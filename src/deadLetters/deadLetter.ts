@@ -18,6 +18,8 @@ export interface DeadLetterQueue {
   readonly queue: string;
   /** The Redis that holds the index of this queue. Without it, every read has to fetch all messages from RabbitMQ. */
   readonly withRedis?: WithRedis | undefined;
+  /** Selects the dead letters of one task queue, and perhaps those that name none. See `deadLettersOf`. */
+  readonly only?: { readonly source: string; readonly withUnknown: boolean } | undefined;
 }
 
 /**

@@ -14,6 +14,7 @@ import {
   readWholeDeadLetter,
 } from './deadLetter';
 import { type ActControl, scanDeadLetters } from './scan';
+import { type LeftAlone, SourceFilter } from './sources';
 
 export type DiscardOptions = z.input<typeof selectionSchema>;
 
@@ -22,7 +23,7 @@ export interface DiscardControl extends ActControl<Omit<Discarded, 'groups'>> {
   beforeRemoval?(): void;
 }
 
-export interface Discarded {
+export interface Discarded extends LeftAlone {
   readonly looked_at: number;
   readonly matched: number;
   /** Number of dead letters removed; 0 for a dry run. */
@@ -48,6 +49,7 @@ export async function discardMessages(
 ): Promise<Discarded> {
   const { filter, limit = Infinity, dryRun } = readSettings(selectionSchema, options);
   const matches = matcher(filter);
+  const sources = new SourceFilter(queue);
   const counts = new DeadLetterCounts();
   const acks: (() => void)[] = [];
   const progress = { looked_at: 0, matched: 0, discarded: 0 };
@@ -57,7 +59,7 @@ export async function discardMessages(
       progress.looked_at += 1;
       onProgress?.(progress);
       const summary = readDeadLetter(delivery);
-      if (!matches(summary)) return true;
+      if (!matches(summary) || !sources.admits(summary)) return true;
       progress.matched += 1;
       counts.add(summary);
       if (!dryRun) {
@@ -73,7 +75,7 @@ export async function discardMessages(
       progress.discarded = acks.length;
     },
   });
-  return { ...progress, groups: counts.groups };
+  return { ...progress, ...sources.report, groups: counts.groups };
 }
 
 /** An interrupted replay may have reopened a child. Without its dead letter, nothing else would end it. */

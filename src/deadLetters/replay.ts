@@ -10,7 +10,7 @@ import {
 } from '../core/errors';
 import { HEADER } from '../domain/names';
 import { sleep } from '../core/retryWhileUnavailable';
-import { amqpName, type MessageSettings, payloadSchema } from '../domain/settings';
+import { amqpName, payloadSchema } from '../domain/settings';
 import { readSettings } from '../core/validation';
 import { currentTime } from '../core/time';
 import { replayMessage } from '../messages/encode';
@@ -22,7 +22,7 @@ import { Window } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
-import { queuesBehind, queuesIn } from '../queues/queues';
+import { queuesBehind, queuesIn, type RegisteredQueue } from '../queues/queues';
 import { isAwaited, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import { deadChildOf, trusted } from './deadChild';
@@ -33,6 +33,8 @@ import {
   readDeadLetter,
 } from './deadLetter';
 import { type ActControl, scanDeadLetters } from './scan';
+import { type LeftAlone, SourceFilter } from './sources';
+import { isSuperseded } from './superseded';
 
 const replaySchema = selectionSchema.extend({
   /** Destination queue. By default each task returns to the queue that it came from. */
@@ -52,7 +54,7 @@ const replaySchema = selectionSchema.extend({
 
 export type ReplayOptions = z.input<typeof replaySchema>;
 
-export interface Replayed {
+export interface Replayed extends LeftAlone {
   /** ID of this replay operation. Each replayed message carries it in the `x-swarm-replay-batch` header. */
   readonly batch: string;
   readonly looked_at: number;
@@ -68,6 +70,8 @@ export interface Replayed {
    * them too.
    */
   readonly too_late: number;
+  /** Replayed updates that a newer one had superseded. A dry run counts them too. Absent if there are none. */
+  readonly superseded?: number;
   /** The error message of the first dead letter that could not be replayed. */
   readonly problem: string | null;
   /** Breakdown of the dead letters that were replayed, or would be in a dry run. */
@@ -110,9 +114,7 @@ export async function replay(
   const swarm = await withRedis(async (redis) => ({
     signer: await signerOf(redis).ready(),
     sources: await queuesBehind(redis, queue.queue, vhost),
-    reading: new Map(
-      (await queuesIn(redis, vhost)).map((one) => [one.queue, one.consumer?.message]),
-    ),
+    queues: new Map((await queuesIn(redis, vhost)).map((one) => [one.queue, one])),
     isDone: new KnownTasks(withRedis, vhost).isDone,
   }));
   return await new Replay({ ...queue, withRedis }, publisher, settings, swarm, control).run();
@@ -123,8 +125,8 @@ interface Swarm {
   readonly signer: Signer;
   /** The task queues that use this dead-letter queue. */
   readonly sources: readonly string[];
-  /** The message format settings of each trigger in this virtual host, by queue name. */
-  readonly reading: ReadonlyMap<string, MessageSettings | undefined>;
+  /** The registered queues of this virtual host, by name. */
+  readonly queues: ReadonlyMap<string, RegisteredQueue>;
   readonly isDone: TaskQuestion;
 }
 
@@ -148,6 +150,8 @@ class Replay {
     failed: 0,
     too_late: 0,
   };
+  private readonly sourceFilter: SourceFilter;
+  private superseded = 0;
   private nextAt = 0;
   private problem: string | null = null;
   /** An error that is not specific to one dead letter, and therefore aborts the whole replay. */
@@ -161,6 +165,7 @@ class Replay {
     private readonly control: ReplayControl,
   ) {
     this.matches = matcher(settings.filter);
+    this.sourceFilter = new SourceFilter(queue);
   }
 
   async run(): Promise<Replayed> {
@@ -168,6 +173,7 @@ class Replay {
       await scanDeadLetters(this.queue, {
         signal: this.control.signal,
         begin: () => {
+          this.sourceFilter.reset();
           const { replayed } = this.progress;
           Object.assign(this.progress, {
             looked_at: replayed,
@@ -187,8 +193,9 @@ class Replay {
       }
       throw error;
     }
-    const { batch, progress, problem, counts } = this;
-    return { batch, ...progress, problem, groups: counts.groups };
+    const { batch, progress, problem, counts, superseded, sourceFilter } = this;
+    const notes = { ...sourceFilter.report, ...(superseded > 0 && { superseded }) };
+    return { batch, ...progress, ...notes, problem, groups: counts.groups };
   }
 
   private async onDeadLetter(given: Delivery, ack: () => void): Promise<boolean> {
@@ -202,6 +209,9 @@ class Replay {
     // be replayed forever.
     const isOwnReplay = delivery.headers[HEADER.replayBatch] === this.batch;
     if (isOwnReplay || !this.matches(summary)) return true;
+    // An unverified dead letter has lost its source, but must be selected as it is in a list.
+    if (!this.sourceFilter.admits(delivery === given ? summary : readDeadLetter(given)))
+      return true;
     progress.matched += 1;
     if (dryRun) await this.preview(delivery, summary);
     else {
@@ -215,6 +225,7 @@ class Replay {
 
   private async preview(delivery: Delivery, summary: DeadLetterSummary): Promise<void> {
     this.counts.add(summary);
+    if (await this.isSuperseded(delivery, summary)) this.superseded += 1;
     const { child } = deadChildOf(delivery, summary) ?? {};
     if (child && !(await this.queue.withRedis((redis) => isAwaited(redis, child))))
       this.progress.too_late += 1;
@@ -225,7 +236,7 @@ class Replay {
     summary: DeadLetterSummary,
     ack: () => void,
   ): Promise<void> {
-    const { signer, sources, reading } = this.swarm;
+    const { signer, sources, queues } = this.swarm;
     try {
       const source =
         sources.length === 1 ? sources[0] : sources.find((each) => each === summary.queue);
@@ -242,9 +253,10 @@ class Replay {
         batch: this.batch,
         edit,
         withoutDeadline,
-        message: reading.get(to),
+        message: queues.get(to)?.consumer?.message,
       };
       const message = replayMessage(delivery, details, currentTime());
+      const wasSuperseded = await this.isSuperseded(delivery, summary);
       const claims = claimsIn(message.headers);
       await this.queue.withRedis((redis) => extendPayloads(redis, claims, PAYLOAD_MS));
       const publish = () => this.publisher.publish(signer.sign(message));
@@ -255,6 +267,7 @@ class Replay {
       ack();
       this.control.onReplayed?.(summary);
       this.progress.replayed += 1;
+      if (wasSuperseded) this.superseded += 1;
       this.counts.add(summary);
     } catch (error) {
       if (concernsOneDeadLetter(error)) {
@@ -276,6 +289,14 @@ class Replay {
     const fingerprint = this.settings.edit ? undefined : deadLetterFingerprint(delivery);
     if (key === null || fingerprint === undefined) return false;
     return await this.swarm.isDone(queue, key, fingerprint);
+  }
+
+  private async isSuperseded(delivery: Delivery, summary: DeadLetterSummary): Promise<boolean> {
+    const { queueId } = this.swarm.queues.get(summary.queue ?? '') ?? {};
+    if (queueId === undefined) return false;
+    return await this.queue.withRedis((redis) =>
+      isSuperseded(redis, queueId, summary, deadLetterFingerprint(delivery)),
+    );
   }
 
   private async waitForRate(): Promise<void> {

@@ -1,15 +1,21 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
+  deadLettersOf,
   type DeadLetterTarget,
   deadQueueOf,
+  describeLeftAlone,
+  type LeftAlone,
+  memoize,
   type Operator,
   ValidationError,
 } from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import type { FieldLabels } from '../../../shared/errors';
-import { field, type Form, type FormValues } from '../../../shared/fields';
+import { field, type Form, type FormValues, shownIf } from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
 import { FROM_LIST, queueField } from '../../../shared/queueFields';
+import { behaviourOf, since } from '../../../shared/versions';
 import { redisIfChosen } from '../../credentials';
 import { oneByOne, type Operation, type OperationTexts, Run } from '../../operation';
 import { type Reach, reachOption } from '../../reach';
@@ -35,16 +41,21 @@ const LABELS: FieldLabels = {
 const commonOptions = {
   deadQueue: field.text(
     'Dead-Letter Queue',
-    'Only needed if the trigger uses a custom dead-letter queue. Defaults to the queue name followed by ".dead". If several queues share it, the operation covers the dead letters of all of them.',
+    'Defaults to the one that the trigger uses. Before node version 4, it defaults to the queue name followed by ".dead", and only Discard leaves alone the dead letters of other queues in it.',
     { placeholder: 'e.g. documents.dead' },
   ),
   reach: reachOption,
 };
 
+const allSources = field.flag(
+  'All Source Queues',
+  'Whether to include the dead letters of other queues that share the dead-letter queue',
+);
+
 /** The form values that all dead-letter operations share. */
 interface CommonValues {
   readonly queue?: string;
-  readonly options: { readonly deadQueue?: string };
+  readonly options: { readonly deadQueue?: string; readonly allSources?: boolean };
 }
 
 /** The dead-letter queue that an input item refers to, with helpers for operating on it. */
@@ -60,6 +71,8 @@ interface Target extends DeadLetterTarget {
    * again would act on dead letters that arrived in the meantime.
    */
   isRepeat(options: object): boolean;
+  /** Shows in the editor which dead letters of other queues were left alone. */
+  mention(result: LeftAlone): void;
 }
 
 /** Defines an operation on a queue's dead letters. Input items are processed sequentially. */
@@ -68,6 +81,8 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     readonly fields: F;
     /** Options in addition to `commonOptions`. */
     readonly options?: O;
+    /** Whether the operation keeps to the named queue in every node version. */
+    readonly alwaysSelectsSource?: true;
     /** Processes one input item and returns its output items. */
     forItem(
       item: FormValues<F> & { readonly options: FormValues<O> },
@@ -76,7 +91,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     ): Promise<object[]>;
   },
 ): Operation {
-  const { options = {} } = operation;
+  const { options = {}, alwaysSelectsSource } = operation;
   const isChange = 'maxDeadLetters' in options;
   const fields = {
     queue: queueField('searchQueues', {
@@ -85,7 +100,13 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     }),
     ...operation.fields,
     options: field.options(
-      { ...commonOptions, ...options },
+      {
+        ...commonOptions,
+        ...options,
+        allSources: alwaysSelectsSource
+          ? allSources
+          : shownIf(since('selectsSourceQueue'), allSources),
+      },
       isChange ? { dryRun: false } : undefined,
     ),
   };
@@ -96,21 +117,40 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     const withRedis = await redisIfChosen(context);
     const ofTask = await reach.taskLimits();
     const known = new Set<string>();
+    const { selectsSourceQueue } = behaviourOf(context.getNode());
+    const lookUp = memoize((queue: string, dead: string | undefined) =>
+      deadLettersOf({ broker, withRedis }, queue, dead),
+    );
+    const sourceOf = async ({ queue, options }: CommonValues): Promise<Target['source']> => {
+      const dead =
+        options.deadQueue ?? (selectsSourceQueue ? undefined : queue && deadQueueOf(queue));
+      const isForAll = options.allSources === true || !(alwaysSelectsSource ?? selectsSourceQueue);
+      if (isForAll && dead !== undefined) return { broker, withRedis, queue: dead };
+      if (queue === undefined)
+        throw new ValidationError('Queue', 'is empty', 'Enter the queue whose tasks failed.');
+      return { ...(await lookUp(queue, dead)), ...(isForAll && { only: undefined }) };
+    };
+    const mention = (result: LeftAlone) => {
+      const text = describeLeftAlone(result);
+      if (text) hintOnce(context, `${text} To include them, add the option All Source Queues.`);
+    };
     return async (index: number) => {
       const item = values(index) as FormValues<F> & CommonValues & { options: FormValues<O> };
-      const { queue: of, options } = item as CommonValues;
-      const queue = options.deadQueue ?? (of === undefined ? undefined : deadQueueOf(of));
-      if (queue === undefined) {
-        throw new ValidationError('Queue', 'is empty', 'Enter the queue whose tasks failed.');
-      }
+      const source = await sourceOf(item);
       const isRepeat = (options: object) => {
-        const request = JSON.stringify([queue, options]);
+        const request = JSON.stringify([source.queue, source.only, options]);
         const isKnown = known.has(request);
         known.add(request);
         return isKnown;
       };
-      const source = { broker, queue, withRedis };
-      const target = { source, logAs: { queue: of ?? queue }, operator, ofTask, isRepeat };
+      const target = {
+        source,
+        logAs: { queue: item.queue ?? source.queue },
+        operator,
+        ofTask,
+        isRepeat,
+        mention,
+      };
       return await operation.forItem(item, target, context);
     };
   };

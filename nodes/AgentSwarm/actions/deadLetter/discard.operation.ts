@@ -17,8 +17,9 @@ export const discardOperation = deadQueueOperation({
   toolDescription:
     'Remove a failed task permanently. Only for a task that is no longer needed, such as a test.',
   fields: selectionFields,
+  alwaysSelectsSource: true,
   options: changeOptions('The default and maximum is 10,000.'),
-  async forItem(item, { operator, ofTask, isRepeat, ...target }, context) {
+  async forItem(item, { operator, ofTask, isRepeat, mention, ...target }, context) {
     const { maxDeadLetters = MAX } = item.options;
     const options = {
       filter: { ...selectionOf(item), ofTask },
@@ -33,7 +34,10 @@ export const discardOperation = deadQueueOperation({
       const copy = isTool(context) ? shown : { ...shown, original: await readOriginal(message) };
       deadLetters.push(copy);
     });
-    const { discarded, matched, groups } = result;
-    return [{ discarded, matched, groups, dead_letters: deadLetters }];
+    mention(result);
+    const { discarded, matched, groups, left_alone } = result;
+    return [
+      { discarded, matched, ...(left_alone && { left_alone }), groups, dead_letters: deadLetters },
+    ];
   },
 });

@@ -86,7 +86,7 @@ export const idFromAi = fromAi(
 export const selectionFields = {
   deadLetters: field.choice('Dead Letters', 'Which dead letters to use', {
     choices: {
-      all: ['All', 'Everything in the dead-letter queue'],
+      all: ['All', 'All dead letters of the queue'],
       ids: 'By ID',
       filters: 'Matching Filters',
     },

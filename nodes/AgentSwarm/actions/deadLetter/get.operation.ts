@@ -28,7 +28,7 @@ export const getDeadLetterOperation = deadQueueOperation({
     if (isVisible) return [trimForTool(context, found, FOR_AGENTS)];
     throw new ValidationError(
       LABEL,
-      `"${id}" does not exist in ${source.queue}`,
+      `"${id}" does not exist in ${source.queue}${source.only?.withUnknown === false ? `, or is not of the queue "${source.only.source}"` : ''}`,
       `${HINT} Without Redis, a dead letter that another execution is reading is not found.`,
     );
   },

@@ -51,17 +51,19 @@ export const getManyDeadLettersOperation = deadQueueOperation({
   },
   async forItem(
     { output, returnAll, limit = DEFAULT_LIMIT, simple, filters },
-    { source, ofTask },
+    { source, ofTask, mention },
     context,
   ) {
     const filter = { ...filterOf(filters), ofTask };
     if (output === 'counts') {
       const { deadLetters: _none, ...counts } = await browse(source, { filter, limit: 0 });
+      mention(counts);
       return [counts];
     }
     const read: typeof browse = simple ? browse : browseWhole;
     const options = { filter, limit: returnAll ? MAX : limit, untilLimit: true };
-    const { deadLetters } = await read(source, options);
+    const { deadLetters, ...counts } = await read(source, options);
+    mention(counts);
     // With `queue`, the output can be passed straight to Task: Get.
     const names = behaviourOf(context.getNode()).returnsQueue
       ? ([...SIMPLE_FIELDS, 'queue'] as const)

@@ -1,5 +1,11 @@
-import { replayDeadLetters, type ReplayOptions } from '../../../../src/internal';
+import {
+  describeSuperseded,
+  replayDeadLetters,
+  type ReplayOptions,
+} from '../../../../src/internal';
 import { field } from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
+import { behaviourOf } from '../../../shared/versions';
 import { requireRedis } from '../../credentials';
 import { Reach } from '../../reach';
 import { unlessEmpty } from '../task/fields';
@@ -48,7 +54,7 @@ export const replayOperation = deadQueueOperation({
       { default: true },
     ),
   },
-  async forItem(item, { operator, ofTask, isRepeat, ...target }, context) {
+  async forItem(item, { operator, ofTask, isRepeat, mention, ...target }, context) {
     const { edit, perSecond, withoutDeadline, destinationQueue, maxDeadLetters } = item.options;
     await requireRedis(context);
     const checkClaims = await new Reach(context).refs();
@@ -62,6 +68,11 @@ export const replayOperation = deadQueueOperation({
       limit: maxDeadLetters,
       dryRun: item.options.dryRun,
     };
-    return isRepeat(request) ? [] : [await replayDeadLetters(operator, target, request)];
+    if (isRepeat(request)) return [];
+    const { superseded, ...result } = await replayDeadLetters(operator, target, request);
+    mention(result);
+    if (!superseded || !behaviourOf(context.getNode()).warnsOfSuperseded) return [result];
+    hintOnce(context, describeSuperseded(superseded), 'warning');
+    return [{ ...result, superseded }];
   },
 });

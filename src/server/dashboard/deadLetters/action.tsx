@@ -1,6 +1,8 @@
 import type { FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../core/format';
+import { describeLeftAlone, type LeftAlone } from '../../../deadLetters/sources';
+import { describeSuperseded } from '../../../deadLetters/superseded';
 import { shortId } from '../../../domain/taskTitle';
 import type { TaskReport } from '../../../tasks/getTask';
 import { Note } from '../ui/cards';
@@ -16,12 +18,14 @@ export const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', d
 /** Maximum number of dead letters in one download. */
 export const MAX_DOWNLOAD = 10_000;
 
-interface ConfirmProps {
+interface ConfirmProps extends LeftAlone {
   readonly kind: ActionKind;
   readonly selection: Selection;
   readonly count: number;
   /** How many of the first `checked` dead letters are subtasks whose parent no longer waits. */
   readonly tooLate: number;
+  /** How many of them a newer update has superseded. */
+  readonly superseded: number;
   readonly checked: number;
 }
 
@@ -29,7 +33,8 @@ const tooLateText = (count: number): string =>
   `The parent will not get the result of ${counted(count, 'subtask')}`;
 
 /** The confirmation form for a replay or discard, which shows how many tasks are affected. */
-export const ConfirmAction: FC<ConfirmProps> = ({ kind, selection, count, tooLate, checked }) => {
+export const ConfirmAction: FC<ConfirmProps> = (props) => {
+  const { kind, selection, count, tooLate, superseded, checked } = props;
   const { queue, key, cause, text, tenant, swarm } = selection;
   const filters = Object.entries({
     Task: key,
@@ -46,6 +51,7 @@ export const ConfirmAction: FC<ConfirmProps> = ({ kind, selection, count, tooLat
       <p>
         <b>
           {counted(count, 'task')} of "{queue}"
+          {selection.sources && ' and the queues that share its dead-letter queue'}
         </b>{' '}
         {kind === 'replay'
           ? 'will start again with the first attempt. Tasks that have succeeded since are skipped.'
@@ -58,6 +64,13 @@ export const ConfirmAction: FC<ConfirmProps> = ({ kind, selection, count, tooLat
               <span class="muted">{label}:</span> {value}
             </p>
           ),
+      )}
+      {props.left_alone && <p>{describeLeftAlone(props)}</p>}
+      {superseded > 0 && (
+        <p>
+          <b class="ink bad">{describeSuperseded(superseded)}</b>
+          {checked < count && ` Only the first ${figure(checked)} were checked.`}
+        </p>
       )}
       {tooLate > 0 && (
         <p>

@@ -2,6 +2,7 @@ import type { FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../core/format';
 import type { Browsed } from '../../../deadLetters/browse';
+import { describeLeftAlone } from '../../../deadLetters/sources';
 import type { CauseCount } from '../../../domain/failures';
 import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
@@ -111,7 +112,7 @@ interface ListProps extends Browsed<AnyDeadLetter> {
 export const DeadLetterList: FC<ListProps> = (props) => {
   const { selection, queues, matched, groups } = props;
   const { queue, cause, text, tenant, swarm, id } = selection;
-  const isFiltered = (cause ?? text ?? tenant ?? swarm ?? id) !== undefined;
+  const isFiltered = (cause ?? text ?? tenant ?? swarm ?? id ?? selection.sources) !== undefined;
   const tenants = Object.keys(groups.tenant).filter(
     (name) => name !== '(none)' && name !== '(others)',
   );
@@ -124,6 +125,15 @@ export const DeadLetterList: FC<ListProps> = (props) => {
         tenants={tenants}
         clearHref={isFiltered && link('dead-letters', { queue })}
       />
+      {props.left_alone && (
+        <Note>
+          {describeLeftAlone(props)}{' '}
+          <a href={link('dead-letters', { ...selection, sources: 'all' })}>Include all queues</a>
+        </Note>
+      )}
+      {selection.sources && (
+        <Note>This list includes all queues that share the dead-letter queue.</Note>
+      )}
       {matched === 0 ? (
         <div class="card">
           {isFiltered ? <Empty icon="search" title="No dead letter matches these filters" /> : NONE}
@@ -168,7 +178,7 @@ const Causes: FC<ListProps> = ({ selection, matched, groups }) => (
   </Card>
 );
 
-const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate }) => {
+const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate, queues }) => {
   const { mayAct } = useView();
   const { queue } = selection;
   const rows = deadLetters.map((one) => ({ ...one, name: nameOf(one) }));
@@ -196,11 +206,19 @@ const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate 
           {
             title: 'Task',
             kind: 'name',
-            cell: ({ id, key, name, task_id: taskId, intent }) => (
+            cell: ({ id, key, name, task_id: taskId, intent, queue: source }) => (
               <>
-                <a href={link('task', { queue, key, id })}>{name}</a>
+                <a
+                  href={link('task', {
+                    queue: queues.find((one) => one === source) ?? queue,
+                    key,
+                    id,
+                  })}
+                >
+                  {name}
+                </a>
                 <small>
-                  {[shortId(taskId ?? key ?? id), intent]
+                  {[shortId(taskId ?? key ?? id), intent, selection.sources && source]
                     .filter((part) => part && part !== name)
                     .join(' · ')}
                 </small>

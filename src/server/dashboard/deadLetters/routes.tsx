@@ -3,6 +3,9 @@ import type { Context } from 'hono';
 import { RejectedError } from '../../../core/errors';
 import { browseForDisplay, browseWhole, copyDeadLetters } from '../../../deadLetters/browse';
 import { formatDeadLetterJson } from '../../../deadLetters/copy';
+import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
+import { deadLettersOf } from '../../../deadLetters/sources';
+import { isSuperseded, shownFingerprint } from '../../../deadLetters/superseded';
 import { readTask } from '../../../redis/taskRecord';
 import { queryTask, type TaskReport } from '../../../tasks/getTask';
 import type { App, Dashboard } from '../dashboard';
@@ -26,7 +29,7 @@ import { readTooLate, subtasksAmong } from './tooLate';
 
 /** Refresh interval of the progress screen while a replay or discard is running, in ms. */
 const PROGRESS_MS = 700;
-/** How many dead letters the confirmation of a replay checks for a parent that no longer waits. */
+/** How many dead letters the confirmation of a replay checks for a parent that no longer waits, or a newer update. */
 const MAX_CHECKED = 1000;
 const section = 'deadLetters';
 
@@ -37,8 +40,10 @@ const crumbsOf = ({ queue }: Selection) => [
 
 export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkActions): void {
   const { onlyIfAllowed } = dashboard;
-  const deadQueueOf = async ({ queue }: Selection) =>
-    sourceOf(dashboard, await dashboard.queue(queue));
+  const deadQueueOf = async ({ queue, sources }: Selection) => {
+    const all = sourceOf(dashboard, await dashboard.queue(queue));
+    return sources ? all : await deadLettersOf(dashboard, queue, all.queue);
+  };
 
   app.get('/dead-letters', async (context) => {
     const selection = selectionIn(context);
@@ -93,17 +98,24 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     if (query.selected && !query.all && !selection.id)
       return dashboard.redirect(context, link('dead-letters', selection), NOTHING_SELECTED);
     const kind = query.kind === 'discard' ? 'discard' : 'replay';
-    const { matched: count, deadLetters } = await browseForDisplay(await deadQueueOf(selection), {
+    const {
+      matched: count,
+      deadLetters,
+      left_alone,
+    } = await browseForDisplay(await deadQueueOf(selection), {
       filter: await filterOf(dashboard, selection),
       limit: kind === 'replay' ? MAX_CHECKED : 0,
     });
     const { size: tooLate } = await readTooLate(dashboard.withRedis, subtasksAmong(deadLetters));
     const checked = deadLetters.length;
+    const superseded = await countSuperseded(dashboard, deadLetters);
     return await dashboard.render(context, {
       title: `${VERBS[kind]} dead letters?`,
       section,
       crumbs: crumbsOf(selection),
-      content: <ConfirmAction {...{ kind, selection, count, tooLate, checked }} />,
+      content: (
+        <ConfirmAction {...{ kind, selection, count, tooLate, superseded, checked, left_alone }} />
+      ),
     });
   });
 
@@ -146,6 +158,19 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
       refreshMs: action.end === undefined ? PROGRESS_MS : REFRESH_MS.fast,
     });
   });
+}
+
+async function countSuperseded(
+  dashboard: Dashboard,
+  deadLetters: readonly DeadLetterSummary[],
+): Promise<number> {
+  const queues = await dashboard.queues();
+  const check = (one: DeadLetterSummary & Partial<DeadLetter>) =>
+    dashboard.withRedis(async (redis) => {
+      const source = queues.find(({ queue }) => queue === one.queue);
+      return source && (await isSuperseded(redis, source.queueId, one, shownFingerprint(one)));
+    });
+  return (await Promise.all(deadLetters.map(check))).filter(Boolean).length;
 }
 
 async function statesAfter(

@@ -9,6 +9,8 @@ import { withScope } from '../swarms/scope';
 /** A filter for a queue's dead letters, read from a URL or a form. */
 export interface Selection {
   readonly queue: string;
+  /** `all` includes the other queues that share the dead-letter queue. */
+  readonly sources?: 'all' | undefined;
   readonly cause?: string | undefined;
   /** Text to search for in the error. */
   readonly text?: string | undefined;
@@ -26,6 +28,7 @@ export function selectionOf(values: URLSearchParams): Selection {
   const ids = values.getAll('id').filter(Boolean);
   return {
     queue: get('queue') ?? '',
+    sources: get('sources') === 'all' ? 'all' : undefined,
     cause: get('cause'),
     text: get('text'),
     tenant: get('tenant'),

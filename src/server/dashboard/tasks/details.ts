@@ -1,6 +1,7 @@
 import { currentTime } from '../../../core/time';
 import { browseWhole } from '../../../deadLetters/browse';
 import type { DeadLetter } from '../../../deadLetters/deadLetter';
+import { deadLettersOf } from '../../../deadLetters/sources';
 import type { TaskQuery } from '../../../domain/task';
 import { sourceResultOf } from '../../../monitoring/snapshot';
 import { type QueuePause, readPause } from '../../../queues/controls';
@@ -68,9 +69,9 @@ export async function readTaskDetails(
   // Prefer the dead letter's ID to the task key, because a key that failed repeatedly has several dead letters.
   const wanted = id || stored.record.deadLetterId;
   const filter = wanted ? { ids: [wanted] } : { key: stored.about.key };
-  const found = await sourceResultOf(
-    browseWhole(sourceOf(dashboard, queue), { filter, limit: 1, untilLimit: true }),
-  );
+  // Another queue that shares the dead-letter queue may use the same key.
+  const source = wanted ? sourceOf(dashboard, queue) : await deadLettersOf(dashboard, queue.queue);
+  const found = await sourceResultOf(browseWhole(source, { filter, limit: 1, untilLimit: true }));
   if (!found.ok) return { ...details, deadLetterError: found.error };
   const [deadLetter] = found.value.deadLetters;
   if (!deadLetter) return details;
