@@ -426,7 +426,8 @@ export class Scheduler<E extends Entry> {
     for (const other of this.keys.get(entry.arrival.key) ?? []) {
       if (other === entry) break;
       const isSame = other.arrival.fingerprint === entry.arrival.fingerprint;
-      if (wantsKey(other) && !(isSame && other.claimsKey && !other.waitsFor)) return false;
+      const areNew = !other.waitsFor && entry.waitsFor !== 'key';
+      if (wantsKey(other) && !(isSame && other.claimsKey && areNew)) return false;
     }
     return this.overflow.keyLaneAhead(entry) === undefined;
   }

@@ -85,7 +85,7 @@ describe('in every interleaving', () => {
       expect([tasks, explore({ tasks, slots }).stalls]).toEqual([tasks, 0]);
   });
 
-  test.each(['refusal', 'hold time', 'poll', 'lost lease'] as const)(
+  test.each(['refusal', 'hold time', 'poll', 'lost lease', 'cancellation'] as const)(
     'three tasks keep the invariants with a full backlog and a %s',
     (fault) => {
       for (const tasks of TRIPLES)
@@ -107,6 +107,7 @@ describe('in every interleaving', () => {
       { tasks: ['a', 'a', 'a', 'a'], queue: [3], lane: [1, 2, 0] },
     ],
     ['a message is doubled', { tasks: ['a', 'a', 'a'], queue: [0, 1, 0, 2] }],
+    ['a waiting update is doubled', { tasks: ['a', 'a'], queue: [0, 1, 1], capacity: 9 }],
     ['updates need two permits', { tasks: ['a@t^', 'a@t^', 'a@t^'] }],
   ])('tasks start in the order of sending when %s', (_name, plan) => {
     expect(explore({ capacity: 1, ...plan }).orders).toEqual([[...plan.tasks.keys()].join('')]);

@@ -16,7 +16,7 @@ export interface Plan {
   readonly tenantAtOnce?: number;
   readonly hasLane?: boolean;
   /** What may happen once, at any moment. */
-  readonly fault?: 'refusal' | 'hold time' | 'poll' | 'lost lease';
+  readonly fault?: 'refusal' | 'hold time' | 'poll' | 'lost lease' | 'cancellation';
 }
 
 interface Message {
@@ -50,6 +50,7 @@ export class World {
   private laneGroup: string | undefined;
   private isReaderAsleep = true;
   private fault: Plan['fault'];
+  private canceled: Entry | undefined;
   private now = 0;
   /** The number of times that nothing could happen until time passed. */
   stalls = 0;
@@ -105,6 +106,15 @@ export class World {
       );
       return unleased.map((entry) => once(() => ((entry.until = 0), tick())));
     }
+    if (this.fault === 'cancellation') {
+      return this.scheduler.unleased.map((entry) =>
+        once(() => {
+          this.canceled = entry;
+          this.done.add(taskOf(entry));
+          this.step({ kind: 'canceled', entry });
+        }),
+      );
+    }
     if (this.fault !== 'lost lease') return [];
     return [...this.running].map((entry) =>
       once(() => {
@@ -157,6 +167,10 @@ export class World {
       return this.step({ kind: 'permit_granted', entry });
     }
     const task = taskOf(entry);
+    if (command.kind === 'drop') {
+      this.aside.delete(task);
+      return this.close(entry);
+    }
     if (!entry.isCopy) this.aside.set(task, command.kind === 'spill' ? LANE : '');
     (command.kind === 'spill' ? this.lane : this.delayed).push({ task, group: entry.group });
     this.close(entry);
@@ -280,6 +294,11 @@ export class World {
 
   private step(input: Input<Entry>): void {
     for (const command of this.scheduler.step(input)) {
+      if (command.kind === 'ask_lease' && !command.isBehind && command.entry.waitsFor === 'key')
+        assert.ok(
+          this.scheduler.isNextOfKey(command.entry),
+          'a displaced task withdraws its claim',
+        );
       if (command.kind === 'admit') this.admit(command.entry);
       else if (command.kind === 'release_permits') this.release(command.entry);
       else if (command.kind === 'lane_filled') this.wakeReader();
@@ -301,6 +320,10 @@ export class World {
       taken === slots || entries.every(({ step }) => step !== 'needs_slot'),
       'no slot stays free',
     );
+    assert.ok(
+      !this.scheduler.waiting.some((one) => one === this.canceled),
+      'a canceled task does not wait',
+    );
     const held = [...this.permits.values()].flat().filter((line) => line !== '^');
     for (const line of held) {
       assert.ok(
@@ -313,7 +336,7 @@ export class World {
       const requests = this.pending.filter((one) => 'entry' in one && one.entry === entry);
       assert.equal(
         requests.length,
-        Number(step === 'asking' || step === 'leaving'),
+        Number(step === 'asking' || step === 'leaving' || step === 'closed'),
         'one request at a time',
       );
       const holds = hasSlot || (waitsFor === 'key' && this.permits.has(entry));
