@@ -97,6 +97,8 @@ async function messageOf(redis: RedisClient, { queueId, key }: TaskName) {
   if (!message) return undefined;
   const { fingerprint, run, closedAt } = message;
   const record =
-    run === undefined ? undefined : await readTask(redis, { queueId, key: run }, 'state');
-  return { ...decodeTask({}), fingerprint, state: record?.state, endedAt: closedAt };
+    run === undefined
+      ? undefined
+      : await readTask(redis, { queueId, key: run }, 'state', 'endedAt', 'allowsResend');
+  return { ...decodeTask({}), ...record, fingerprint, endedAt: closedAt ?? record?.endedAt };
 }

@@ -170,7 +170,9 @@ export class TaskLeases extends Renewals<KeptLease> {
       if (verdict?.covers && (reportsStarts || !hasBegun()))
         await cancelIfWaiting(redis, { queueId, key: task.key }, lease.fence, verdict);
     };
-    await this.forEachPart(async (some) => void (await Promise.all(some.map(review))));
+    await this.forEachPart(async (some) => {
+      await Promise.all(some.map(review));
+    });
   }
 
   /** Requests a batch of leases, and writes the task ID index in the same round trip. */

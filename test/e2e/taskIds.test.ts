@@ -64,7 +64,7 @@ test('a task can be looked up or cancelled by the task ID that Dispatch returned
 
   expect(await ended(unwanted.task_id)).toMatchObject({ key: unwanted.key, state: 'canceled' });
   expect(await ended(wanted.task_id)).toMatchObject({ key: wanted.key, state: 'done' });
-  expect(await cancel({ name: 'pg:documents/42' })).toMatchObject({
+  expect(await cancel({ name: wanted.task_id })).toMatchObject({
     canceled: { recorded: false, state: 'done', key: wanted.key },
   });
   expect([...witness.counts().keys()]).toEqual([wanted.task_id]);

@@ -278,6 +278,8 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
       'task-dead': 'task?key=doc-8820',
       'task-too-late': `task?key=${ended}.2`,
       'not-found': 'task?key=lead-1',
+      'cancel-all': 'cancel-all?queue=documents',
+      'cancel-by-id': 'cancel-by-id?key=lead-1',
       swarms: 'swarms',
       'dead-letter-queues': 'dead-letters',
       'dead-letters': 'dead-letters?queue=documents',

@@ -258,7 +258,12 @@ function redisKeys(): string[] {
       '<hour>',
     ),
   );
-  return [...one, ...keys.group('<name>'), ...keys.rateLimit('<name>')];
+  return [
+    ...one,
+    ...keys.group('<name>'),
+    ...keys.rateLimit('<name>'),
+    ...Object.values(keys.cancellations('<name>')),
+  ];
 }
 
 /** Lists every CLI command with its options and environment variables, parsed from the `--help` output. */

@@ -1,5 +1,6 @@
+import { setTimeout } from 'node:timers/promises';
+
 import { ValidationError } from '../../core/errors';
-import { sleep } from '../../core/retryWhileUnavailable';
 import { currentTime } from '../../core/time';
 import { cleanText, textIn } from '../../core/values/text';
 import type { CancelDate } from '../../domain/cancel';
@@ -74,7 +75,8 @@ export async function cancelByName(
   );
   const done = new Set<string>();
   let result: CanceledByName | undefined;
-  for (const { found } of [...matches, ...(await Promise.all(late)).flat()]) {
+  for (const match of [...matches, ...(await Promise.all(late)).flat()]) {
+    const { found } = match;
     const identity = ('run' in found && found.message?.name) || found.key;
     if (done.has(identity)) continue;
     done.add(identity);
@@ -83,12 +85,15 @@ export async function cancelByName(
       ...options,
       date,
     });
-    if (!result || (one.canceled && !result.canceled))
-      result = { ...one, task: found, ...(!isByKey && { key: found.key }) };
+    // A trigger may have been quicker to apply the stored cancellation.
+    const wasUnfinished = matches.includes(match) ? !match.hasEnded : matches.length === 0;
+    const canceled = one.canceled || (wasUnfinished && one.state === 'canceled');
+    if (!result || (canceled && !result.canceled))
+      result = { ...one, canceled, task: found, ...(!isByKey && { key: found.key }) };
   }
   result ??= await cancelUnknown(redis, query, { ...options, date });
   // Let the clock advance, so that a task that is sent right after this call is newer than the cancellation.
-  if (currentTime() <= date.at) await sleep(2);
+  if (currentTime() === date.at) await setTimeout(2);
   return result;
 }
 
@@ -242,7 +247,10 @@ async function cancelUnknown(
   const needsRecord =
     isOpenToAll(query) && (sent ?? (options.cancelsAhead ? kinds[0] !== 'ref' : await mayBeChat()));
   const task = { queueId, key, scope: { match: 'key' } } as const;
-  const isFree = needsRecord && !isKnown(await locateUnder(redis, task));
-  const early = isFree ? await cancelQueried(redis, task, options) : undefined;
+  const found = await locateUnder(redis, task);
+  if (!needsRecord && found.kind === 'early_cancel' && kinds.includes('key') && isOpenToAll(query))
+    return { canceled: false, state: 'canceled', task: found };
+  const early =
+    needsRecord && !isKnown(found) ? await cancelQueried(redis, task, options) : undefined;
   return sent ? { canceled: true, state: 'canceled', ...early } : { ...PENDING, ...early };
 }

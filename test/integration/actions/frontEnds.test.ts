@@ -89,6 +89,8 @@ interface Action {
   /** Checks the state after the action. */
   check(): Promise<unknown>;
   readonly entry: object;
+  /** Each Cancel covers what was sent since the previous one, so it is never without effect. */
+  readonly isAlwaysChange?: true;
 }
 
 const ACTIONS: Record<string, Action> = {
@@ -99,6 +101,15 @@ const ACTIONS: Record<string, Action> = {
     dashboard: ['pause', {}],
     check: async () => expect(await pauseOf()).toMatchObject({ triggers: 1, confirmed: 1 }),
     entry: { act: 'pause' },
+  },
+  'canceling all waiting tasks': {
+    isAlwaysChange: true,
+    given: () => retrying('a'),
+    node: ['queue/cancelAll', {}],
+    cli: 'queue cancel-all QUEUE --yes',
+    dashboard: ['cancel-all', {}],
+    check: async () => expect(await stateOf('a')).toEqual({ state: 'canceled' }),
+    entry: { act: 'cancel all', queued: expect.any(Number), retrying: 1 },
   },
   'resuming a queue': {
     async given() {
@@ -128,6 +139,7 @@ const ACTIONS: Record<string, Action> = {
     entry: { act: 'retry now', key: 'a', count: 1, released: 1 },
   },
   'canceling a task': {
+    isAlwaysChange: true,
     given: () => retrying('a'),
     node: ['task/cancel', { task: 'key', key: 'a', stopExecution: false }],
     cli: 'task a --cancel',
@@ -192,7 +204,7 @@ const FRONT_ENDS = {
     if (node) await runNode(...node);
   },
   async cli({ cli }: Action) {
-    const broker = cli.startsWith('dead-letters') ? ['--rabbitmq', world.vhostUrl] : [];
+    const broker = /dead-letters|cancel-all/.test(cli) ? ['--rabbitmq', world.vhostUrl] : [];
     const args = [...cli.replace('QUEUE', queue).split(' '), ...broker, ...redisOf(world)];
     await runCli(args, { env: { USER: 'ops' } });
   },
@@ -211,7 +223,7 @@ const NAMES = {
 describe.each(Object.entries(ACTIONS))('%s', (_name, action) => {
   const all = ['node', 'cli', 'dashboard'] as const;
   test.each(all.filter((name) => action[name]))(
-    'through the %s has the common effect and audit entry, and repeating it adds no entry',
+    'through the %s has the common effect and audit entry, and a repeat without effect adds no entry',
     async (frontEnd) => {
       await action.given();
       await onRedis(({ client, keys }) => client.del(keys.acts()));
@@ -220,7 +232,7 @@ describe.each(Object.entries(ACTIONS))('%s', (_name, action) => {
       await action.check();
       expect(await entries()).toEqual(expected);
       await FRONT_ENDS[frontEnd](action);
-      expect(await entries()).toEqual(expected);
+      expect((await entries()).slice(action.isAlwaysChange ? 1 : 0)).toEqual(expected);
     },
   );
 });
@@ -234,7 +246,7 @@ test('a node that cancels more tasks than the audit log holds writes one entry',
     expect.objectContaining({
       act: 'cancel',
       count: 1100,
-      canceled: 1100,
+      pending: 1100,
     }),
     expect.objectContaining({ act: 'pause' }),
   ]);

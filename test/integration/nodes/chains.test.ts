@@ -133,7 +133,11 @@ describe('selecting a task with From Previous Node', () => {
     await running.close();
     expect(await output([send, GET])).toMatchObject([{ state: 'done' }]);
     expect(await output([send, GET], [{ page: 2 }])).toMatchObject([{ state: 'queued' }]);
-    expect(await errorOf([send, CANCEL], [{ page: 2 }])).toContain('belongs to an earlier task');
+    await output([send], [{ page: 3 }]);
+    await output([send, CANCEL], [{ page: 2 }]);
+    const again = await world.consume({ queue: 'reused', prefetch: 1 });
+    await again.settled(4);
+    expect(again.host.runs).toMatchObject([{ items: [{ data: { page: 3 } }] }]);
   });
 
   it('does not mistake a later task with the same key for the dead-lettered task', async () => {

@@ -259,7 +259,7 @@ describe('the documented example has the fields and types of the real output', (
     end({ kind: 'failed', error: { name: 'Error', message: 'No summary' } });
     await reaches(sent, 'retrying');
     await runAndCompare('task/retryNow', byKey(sent));
-    for (const name of ['retryNow', 'pause', 'resume'])
+    for (const name of ['retryNow', 'pause', 'resume', 'cancelAll'])
       await runAndCompare(`queue/${name}`, { queue });
   });
 });

@@ -86,7 +86,8 @@ test("each operation's real output matches the output schema shown in the editor
   for (const task of await world.keys.tasks()) await world.keys.client.hset(task, used);
   await run('task/get', { ...queue, task: 'key' }, [...dispatched, { key: dead?.key }]);
   await run('task/retryNow', { ...queue, task: 'key' }, dispatched);
-  for (const name of ['pause', 'resume', 'retryNow']) await run(`queue/${name}`, queue);
+  for (const name of ['pause', 'resume', 'retryNow', 'cancelAll'])
+    await run(`queue/${name}`, queue);
   await run('group/get', { groupId: group?.group_id });
 
   const [stored] = await run('payload/store', { payload: '{}' });

@@ -175,3 +175,13 @@ test.each([
     expect(itemsOf(host).map((item) => item.tenant)).toEqual([tenant]);
   },
 );
+
+test.each<[string, IDataObject, Partial<Task>, (string | null)[]]>([
+  ['4 inherits the tenant of each task', {}, {}, [null, 'acme', 'beta']],
+  ['4 prefers its option', { options: { tenant: 'own' } }, {}, ['own', 'own', 'own']],
+  ['3 inherits no tenant', {}, { typeVersion: 3 }, [null, null, null]],
+])('in a batch of tasks, Dispatch %s', async (name, form, more, tenants) => {
+  const { run, tenantsOfChildren } = await startParents(name, ['acme', undefined, 'beta']);
+  await run({ resource: 'task', operation: 'dispatch', ...form }, more);
+  expect(await tenantsOfChildren(3)).toEqual(tenants.map((tenant) => [undefined, tenant]));
+});

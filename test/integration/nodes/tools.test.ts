@@ -170,10 +170,10 @@ test("an AI agent cannot read another sender's fan-out by reusing its ID or its 
     { ...children, joinQueue: 'payments', options },
     behind,
   );
-  expect(fanned.json).toMatchObject({ published: 0 });
-  expect(await tool({}, ['group', 'get'], { groupId: 'nightly' }, behind)).toMatchObject({
-    refused: true,
-  });
+  const { group_id } = fanned.json as { group_id: string };
+  expect(group_id).toMatch(/^nightly@/);
+  const counts = { groupId: 'nightly', output: 'counts' };
+  expect((await tool({}, ['group', 'get'], counts, behind)).json).toMatchObject({ group_id });
   expect(payment.intent).toBe('pay');
 });
 

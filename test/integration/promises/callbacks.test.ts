@@ -1,6 +1,7 @@
 import { NO_CALLBACKS, readCallbackSettings } from '../../../src/callbacks/urls';
 import type { RunEnd } from '../../../src/domain/outcome';
 import { cancelTask, getTask } from '../../../src';
+import { cancelAll } from '../../../src/tasks/cancellations/cancelAll';
 import { reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
 import type { LiveToken } from '../../../src/domain/task';
 import { readToken } from '../../../src/tasks/token';
@@ -148,6 +149,21 @@ test('an oversized message and a task past its deadline each send a dead_lettere
     ['late', 'dead_lettered', 'deadline_exceeded'],
   ]);
   expect(host.runs).toHaveLength(0);
+});
+
+test('Cancel All sends the callback of an update that waits for its key', async () => {
+  const { host } = await world.consume({}, asCalled(), calling());
+  await send(requestOf('held'));
+  await host.started(1);
+  await send(requestOf('held', { data: { version: 2 }, callbackUrl: `${receiver.url}/update` }));
+  await withRedisOf(world.redis)(async (redis) => cancelAll(redis, { queueId: await queueId() }));
+  await receiver.waitFor(1);
+  host.runs[0]?.end(SUCCEEDED);
+  await receiver.waitFor(2);
+  expect(receiver.calls).toMatchObject([
+    { path: '/update', json: { task_id: 'held', state: 'canceled' } },
+    { path: '/tasks?for=held', json: { state: 'done' } },
+  ]);
 });
 
 test('a task that is cancelled between two attempts sends its callback immediately', async () => {

@@ -206,7 +206,7 @@ test('a user can cancel a task from the dashboard, and choose whether to stop it
   const token = readToken(host.runs[0]?.items[0]?.swarm.delivery) as LiveToken;
   await reportProgress(withRedisOf(world.redis), token, { percent: 40, message: 'page 4' });
   const shown = await read(`task?queue=${QUEUE}&key=${token.key}`);
-  expect(shown).toContain('Also abort LLM requests');
+  expect(shown).toContain('Also stop their executions');
   expect(shown).toContain('40 %, page 4');
   const stops: unknown[] = [];
   for (const [key, choice] of [

@@ -73,6 +73,18 @@ describe('a status URL says queued', () => {
     expect(await stateAt(url)).toBe('queued');
   });
 
+  test('for a task that is sent again after its dead letter', async () => {
+    const options = { ...NO_RETRY, runsResends: true };
+    const trigger = await world.consume(options, new TestHost(() => failure()));
+    const url = await send();
+    await trigger.settled(1);
+    await trigger.close();
+    expect(await stateAt(url)).toBe('dead_lettered');
+    expect(await stateAt(await send())).toBe('queued');
+    await world.consume(options);
+    await reaches(url, 'done');
+  });
+
   test('for a task without a record that an earlier release accepted', async () => {
     const token = (await world.signer()).signText(encodeToken(['task', 'work', 'shop/a']));
     expect(await stateAt(`${server.url}/tasks/${token}`)).toBe('queued');

@@ -95,7 +95,7 @@ export class Flow {
   }
 
   /** Publishes the workflow, with `trigger` connected to its first node, and returns its ID. */
-  async publish(trigger?: NodeDraft): Promise<string> {
+  async publish(trigger?: NodeDraft, settings = {}): Promise<string> {
     const { stage, parts, links } = this;
     const nodes = await Promise.all(
       parts.map(async ({ credential: type, ...node }) =>
@@ -107,6 +107,7 @@ export class Flow {
       trigger ? stage.name : 'Sub-workflow',
       trigger ? [trigger, ...nodes] : nodes,
       start ? [start, ...links] : links,
+      settings,
     );
     return (await publish(stage.world.n8n, made)).id;
   }

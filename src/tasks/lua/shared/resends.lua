@@ -6,6 +6,7 @@ local function field_of(delivery, name)
   for at = delivery.first_field, delivery.last_field, 2 do
     if ARGV[at] == name then return ARGV[at + 1] end
   end
+  return nil
 end
 
 local function send_time_of(task) return tonumber(task.dated or task.sent or task.first_seen) or 0 end
@@ -25,10 +26,11 @@ end
 -- Returns from when a message with the task's content is new work, if ever, and who canceled the task.
 local function resend_start(task, cancel)
   if task.state == 'done' then return nil end
-  if task.state == 'dead_lettered' then return ARG.runsResends and task.ended end
   if task.state == 'canceled' then return (ARG.runsResends or task.resendable) and (task.canceled_at or task.ended), task.canceled_by end
-  -- The task will get no further attempt, so it cannot stand in for a later message.
-  if cancel and cancel.allowsResend and send_time_of(task) <= cancel.at then return cancel.at, cancel.by end
+  -- A task that a Cancel found unfinished gets no further attempt, so it cannot stand in for a later message.
+  local is_covered = cancel and send_time_of(task) <= cancel.at and cancel.at <= (tonumber(task.ended) or math.huge)
+  if is_covered and (cancel.allowsResend or ARG.runsResends) then return cancel.at, cancel.by end
+  return task.state == 'dead_lettered' and ARG.runsResends and task.ended
 end
 
 -- Returns whether a message with the task's content was sent again after the task was dead-lettered or canceled.

@@ -45,7 +45,8 @@ export async function complete(simulation: Simulation, ends: readonly RunEnd[]):
 
 export async function makeAllCalls(simulation: Simulation): Promise<void> {
   await settled();
-  for (;;) {
+  for (let round = 0; ; round += 1) {
+    if (round > MAX_ROUNDS) throw new Error('a process repeats its calls without a pause');
     simulation.verify();
     const calling = simulation.processes.filter(({ calls }) => calls.length > 0);
     if (calling.length === 0) return;
@@ -93,7 +94,9 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
   }
   for (const { process, token, succeeded } of runs) {
     const { key } = token;
-    const hasOtherContent = published.some((task) => task.key === key && task.version !== 0);
+    const hasOtherContent = published.some(
+      (task) => task.key === key && (task.version !== 0 || task.tenant === 'blue'),
+    );
     if (simulation.wasEmptied) break;
     if (!succeeded || !process.isAlive || hasOtherContent || reported.has(key)) continue;
     const { state } = await simulation.hashOf(key);

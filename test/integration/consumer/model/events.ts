@@ -44,7 +44,7 @@ const ifRan: Possible = ({ runs }) => runs.length > 0;
 const ifRunning: Possible = ({ liveRuns }) => liveRuns.length > 0;
 
 /** Returns an arbitrary that generates the named event with random parameters. */
-function event<T extends object>(
+export function event<T extends object>(
   name: string,
   isPossible: (simulation: Simulation, given: NoInfer<T>) => boolean,
   parameters: { [K in keyof T]: fc.Arbitrary<T[K]> },
@@ -484,7 +484,7 @@ const failAndRelease = event(
   },
 );
 
-export const events: fc.Arbitrary<Event> = fc.oneof(
+const WEIGHTED = [
   { weight: 9, arbitrary: publish },
   { weight: 16, arbitrary: take },
   { weight: 4, arbitrary: crashWithMessage },
@@ -516,4 +516,22 @@ export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 8, arbitrary: control },
   { weight: 2, arbitrary: pauseBeforeStart },
   { weight: 10, arbitrary: failAndRelease },
+];
+
+export const events: fc.Arbitrary<Event> = fc.oneof(...WEIGHTED);
+
+const SENDING_OR_LOSING = [
+  publish,
+  cancel,
+  replay,
+  purge,
+  restore,
+  emptyRedis,
+  reuseAfterWait,
+  forgetPast,
+];
+
+/** The events that neither send nor cancel a task, and lose no cancellation. */
+export const consumerEvents = fc.oneof(
+  ...WEIGHTED.filter(({ arbitrary }) => !SENDING_OR_LOSING.includes(arbitrary)),
 );

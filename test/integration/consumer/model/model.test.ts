@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { reportOutcome, type NodeOutcome } from '../../../../src/tasks/reportOutcome';
 import { SEED } from '../../../support/seed';
+import { cancelEvents, CancelSimulation } from './cancellations';
 import { complete, findFaults, makeAllCalls } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
@@ -45,10 +46,12 @@ afterEach(() => void jest.restoreAllMocks());
 async function expectEachTaskToEnd(
   play: (simulation: Simulation) => Promise<void>,
   ends: readonly RunEnd[] = [{ kind: 'succeeded' }],
+  simulation = new Simulation(real),
 ): Promise<void> {
-  const simulation = new Simulation(real);
   try {
-    simulation.publish({ key: 'a', version: 0 }, 'a0-first');
+    if (simulation instanceof CancelSimulation)
+      await simulation.send({ key: 'a', version: 0, tenant: 'red' });
+    else simulation.publish({ key: 'a', version: 0 }, 'a0-first');
     await play(simulation);
     await complete(simulation, ends);
     expect(await findFaults(simulation)).toEqual([]);
@@ -58,29 +61,35 @@ async function expectEachTaskToEnd(
   }
 }
 
-test(`each task ends exactly once under random events and faults (${RUNS} cases, seed ${SEED})`, async () => {
-  const end = Date.now() + LIMIT_MS;
-  await fc.assert(
-    fc.asyncProperty(
-      fc.commands([events], {
-        maxCommands: Number(MODEL_LENGTH),
-        size: 'max',
-        replayPath: MODEL_REPLAY,
-      }),
-      fc.array(fc.constantFrom(...ENDS), { minLength: 1, maxLength: 5 }),
-      async (commands, ends) => {
-        if (Date.now() > end) return;
-        const play = (simulation: Simulation) =>
-          fc.asyncModelRun(() => ({ model: simulation, real: simulation }), commands);
-        await expectEachTaskToEnd(play, ends);
+test.each([
+  ['each task ends exactly once', Simulation, events],
+  ['Cancel applies to all earlier sends and to no later one', CancelSimulation, cancelEvents],
+])(
+  `%s under random events and faults (${RUNS} cases, seed ${SEED})`,
+  async (_rule, Model, events) => {
+    const end = Date.now() + LIMIT_MS;
+    await fc.assert(
+      fc.asyncProperty(
+        fc.commands([events], {
+          maxCommands: Number(MODEL_LENGTH),
+          size: 'max',
+          replayPath: MODEL_REPLAY,
+        }),
+        fc.array(fc.constantFrom(...ENDS), { minLength: 1, maxLength: 5 }),
+        async (commands, ends) => {
+          if (Date.now() > end) return;
+          const play = (simulation: Simulation) =>
+            fc.asyncModelRun(() => ({ model: simulation, real: simulation }), commands);
+          await expectEachTaskToEnd(play, ends, new Model(real));
+        },
+      ),
+      {
+        numRuns: RUNS,
+        ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
       },
-    ),
-    {
-      numRuns: RUNS,
-      ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
-    },
-  );
-});
+    );
+  },
+);
 
 /** Regression tests for bugs that the random cases found. */
 describe('a task ends exactly once when', () => {

@@ -34,7 +34,7 @@ export const WAIT_LIMIT_MS = 3_276_800;
 export const PAUSE_MS = 2100;
 const PROCESSES = 3;
 
-const settings = consumerSchema.parse({
+export const SETTINGS = consumerSchema.parse({
   topology: { queue: QUEUE },
   leaseMs: LEASE_MS,
   maxCrashes: 2,
@@ -51,6 +51,7 @@ const settings = consumerSchema.parse({
 export interface SimulatedTask {
   readonly key: string;
   readonly version: number;
+  readonly tenant?: string;
 }
 
 export interface SimulatedRun {
@@ -88,7 +89,10 @@ export class Simulation {
   private saved: { readonly broker: BrokerBackup; readonly published: number } | undefined;
   private isRestored = false;
 
-  constructor(private readonly real: RealRedis) {
+  constructor(
+    private readonly real: RealRedis,
+    private readonly settings = SETTINGS,
+  ) {
     this.invariants = new Invariants(real);
     this.redis = this.invariants.checkedClient();
     for (let index = 0; index < PROCESSES; index += 1) this.startProcess(index);
@@ -340,7 +344,7 @@ export class Simulation {
       broker: this.broker,
       redis: this.redis,
       queueId: this.queueId,
-      settings,
+      settings: this.settings,
       host: { reportsOutputs: true, start: (items) => this.startRun(process, items) },
       ended: (result) => {
         if (result instanceof Error) {
@@ -351,7 +355,7 @@ export class Simulation {
     this.processes[index] = process;
   }
 
-  private startRun(process: SimulatedProcess, items: readonly DeliveryItem[]): Promise<RunEnd> {
+  protected startRun(process: SimulatedProcess, items: readonly DeliveryItem[]): Promise<RunEnd> {
     const token = readToken(items[0]?.swarm.delivery) as LiveToken;
     if (this.runs.some((run) => run.token.key === token.key && run.token.fence === token.fence)) {
       this.invariants.violations.push(`two runs of ${token.key} have the same fence`);
@@ -370,10 +374,10 @@ export function ifRefused(error: unknown): void {
   if (!(error instanceof ValidationError)) throw error;
 }
 
-function bodyOf({ key, version }: SimulatedTask) {
-  return { task_id: key, intent: 'model', ref: `version:${version}` };
+export function bodyOf({ key, version, tenant }: SimulatedTask) {
+  return { task_id: key, intent: 'model', ref: `version:${version}`, tenant };
 }
 
-function isOf({ body }: Message, task: SimulatedTask): boolean {
+export function isOf({ body }: Message, task: SimulatedTask): boolean {
   return body.toString() === JSON.stringify(bodyOf(task));
 }

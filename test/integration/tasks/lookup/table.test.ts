@@ -1,6 +1,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+import { registeredQueues } from '../../../../src/queues/queues';
+import { withRedis } from '../../../../src/redis/client';
 import { type Server, startServer } from '../../../../src/server/server';
 import { engineWorld } from '../../../support/engineProcess';
 import { CHILDREN, declareQueue } from '../../../support/groupWorld';
@@ -121,6 +123,12 @@ test.each(Object.entries(SCENES))(
       if (sent[0]?.task_id === taskOf(first).task_id) statusUrl = tasks[0]?.status_url ?? '';
     };
     await scene.build({ world, queue, ids, send, defer: (undo) => deferred.push(undo) });
+
+    // In a queue that has run no task, each Cancel would wait for the end of its second.
+    await withRedis(world.redis, async (redis) => {
+      for (const { queueId } of await registeredQueues(redis))
+        await redis.client.hsetnx(redis.keys.counts(queueId), 'runs', 1);
+    });
 
     const rows = [await statusAt(statusUrl)];
     for (const [label, ask] of Object.entries(reads))

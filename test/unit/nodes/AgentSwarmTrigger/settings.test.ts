@@ -60,7 +60,7 @@ const options = collections
 
 test("the form's defaults match the engine's, even when options are added at their default values", () => {
   const topology = { ...DEFAULTS.topology, queue: 'work' };
-  expect(read()).toEqual({ ...DEFAULTS, topology, batchesPerTenant: false });
+  expect(read()).toEqual({ ...DEFAULTS, topology, batchesPerTenant: false, runsResends: false });
   for (const { group, name, default: given } of options) {
     expect(read({ [group]: { [name]: given } as IDataObject })).toEqual(read());
   }
@@ -163,7 +163,7 @@ test.each([
   expect(newest).not.toEqual(read());
   // Compare with `toMatchObject`, because version 3 adds a keyword to Data Schema.
   for (const settings of earlier) {
-    expect(newest).toMatchObject({ ...settings, batchesPerTenant: true });
+    expect(newest).toMatchObject({ ...settings, batchesPerTenant: true, runsResends: true });
   }
 });
 

@@ -1,0 +1,3 @@
+import { testStop } from './stopInBothModes';
+
+testStop('single');
