@@ -15,6 +15,7 @@ const BENCHES = [
   'chats',
   'tenants',
   'stop',
+  'cancel',
   'page',
   'steps',
 ];

@@ -24,6 +24,7 @@ const sections = (all: AllMeasured): Section[] => [
   features.conversations(all.chats.result),
   features.tenants(all.tenants.result),
   features.stopping(all.stop.result),
+  features.cancelingAll(all.cancel.result),
   features.dashboard(all.page.result),
   features.firstWorkflow(all.steps.result),
 ];

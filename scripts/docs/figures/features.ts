@@ -60,8 +60,9 @@ export const tenants = ({ settings, ...runs }: Results['tenants']): Section => (
   ],
 });
 
+const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
+
 export function stopping({ settings, cancel, stop_button: button }: Results['stop']): Section {
-  const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
   const row = (label: string, run: typeof cancel) => [
     label,
     run.requests_after > 0 ? seconds(run.last_request_ms) : 'None started',
@@ -81,6 +82,23 @@ export function stopping({ settings, cancel, stop_button: button }: Results['sto
     ],
   };
 }
+
+export const cancelingAll = ({ settings, ...run }: Results['cancel']): Section => ({
+  title: 'Cancel All',
+  sources: ['cancel'],
+  paragraphs: [
+    `n8n runs in queue mode with one worker, and a prefetch of ${settings.prefetch}. Times count from the call of \`agent-swarm queue cancel-all\`. An execution is timed by its first side effect, and the later task is sent when the command returns.`,
+    table(
+      ['Waiting tasks', 'Further executions', 'Last execution after', 'The later task ran after'],
+      [
+        formatted(run.waiting),
+        run.executions_after,
+        seconds(run.last_execution_ms),
+        seconds(run.later_task_ms),
+      ],
+    ),
+  ],
+});
 
 export function dashboard({ settings, ...page }: Results['page']): Section {
   const bytes = Object.values(page.redis_bytes_per_letter).reduce((sum, part) => sum + part, 0);

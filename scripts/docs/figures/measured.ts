@@ -135,6 +135,9 @@ export interface Results {
     misses: string[];
   };
   steps: Record<'current' | 'release', Figures<'steps' | 'nodes'>>;
+  cancel: Figures<'waiting' | 'executions_after' | 'last_execution_ms' | 'later_task_ms'> & {
+    settings: Figures<'prefetch'>;
+  };
   stop: Record<
     'cancel' | 'stop_button',
     Figures<'last_request_ms' | 'requests_after' | 'aborted' | 'drained_ms'>

@@ -38,8 +38,8 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
       '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../../guides/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
   },
   'task/cancel': {
-    usage: MANAGE_TASKS,
-    output: `${PASSES_THROUGH} \`recorded\` says whether this node canceled the task. If it canceled groups that the task had fanned out, \`canceled_groups\` counts them.`,
+    usage: see('Cancel tasks', 'cancel'),
+    output: `${PASSES_THROUGH} \`recorded\` says whether this node canceled the task or, if \`state\` is \`pending\`, stored a cancellation for a task that Redis does not know. \`stop\` says what became of its execution. If it canceled groups that the task had fanned out, \`canceled_groups\` counts them.`,
     sharesFieldsWith: 'task/get',
   },
   'task/complete': {
@@ -93,7 +93,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/replay': {
     usage: DEAD_LETTERS,
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../guides/dead-letters.md#replaying-a-subtask). `batch` is the ID of this replay. A dry run only counts the matches and `too_late`, so `replayed`, `done` and `failed` are 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../guides/dead-letters.md#replaying-a-subtask). If there are any, `superseded` counts updates that a newer task has overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {
@@ -167,6 +167,11 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
       "`changed` is false if the queue was already paused. `confirmed` says how many of the queue's `triggers` have confirmed the pause.",
   },
   'queue/resume': { usage: PAUSE, output: '`changed` is false if the queue was not paused.' },
+  'queue/cancelAll': {
+    usage: see('Cancel tasks', 'cancel'),
+    output:
+      '`queued` is approximate: it includes all tenants, excludes delayed tasks, and is null if RabbitMQ was not reached. `canceled` is false in a dry run.',
+  },
   'queue/retryNow': {
     usage: PAUSE,
     output:
