@@ -97,13 +97,14 @@ async function survey(
       `This queue has ${counted(older, 'trigger')} of release 1.2.0, which will still run queued tasks. Pause the queue until you have upgraded.`,
     tenant !== undefined &&
       !tenants.includes(tenant) &&
-      `No recent task of this queue has the tenant "${tenant}". Check its spelling.`,
+      `No task of the tenant "${tenant}" has run in this queue recently, so check its spelling.`,
   ].filter((warning) => warning !== false);
   return {
     json: {
       canceled: !dryRun,
       tenant: tenant ?? null,
-      queued: queued ?? null,
+      summary,
+      queued: tenant === undefined ? (queued ?? null) : null,
       retrying,
       not_covered: NOT_COVERED,
       warnings,

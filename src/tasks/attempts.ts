@@ -66,6 +66,7 @@ export const ATTEMPT_FIELDS = [
   'firstSeenAt',
   'lastStartedAt',
   'beganAt',
+  'canceledAt',
   'endedAt',
   'retryId',
   'execution',
@@ -103,10 +104,10 @@ export function attemptsOfRecord(record: AttemptsRecord): TaskAttempts {
 }
 
 function currentRuns(record: AttemptsRecord): Run[] {
-  const { state, firstSeenAt, lastStartedAt, endedAt, reason } = record;
-  if (state === undefined || firstSeenAt === undefined) return [];
+  const { state, lastStartedAt, endedAt, reason } = record;
   const series = currentSeries(record);
-  const { entries } = series;
+  const { entries, firstSeenAt } = series;
+  if (state === undefined || firstSeenAt === undefined) return [];
   const runs = endedRuns(series, false);
   if (isRequeued(record)) return runs;
   const startedAt = Math.max(lastStartedAt ?? firstSeenAt, record.beganAt ?? 0);

@@ -86,10 +86,13 @@ export interface Series {
 }
 
 export function currentSeries(
-  record: TaskRecord<'history' | 'failedAttempts' | 'firstSeenAt'>,
+  record: TaskRecord<'history' | 'failedAttempts' | 'firstSeenAt' | 'canceledAt' | 'endedAt'>,
 ): Series {
+  const { firstSeenAt = 0, canceledAt = Infinity, endedAt } = record;
   const entries = numbered(attemptsOf(record.history), record.failedAttempts);
-  return { firstSeenAt: record.firstSeenAt, entries };
+  // A task that was canceled while it was queued ends on arrival, without an attempt.
+  const hasBegun = canceledAt >= firstSeenAt || endedAt !== firstSeenAt;
+  return { firstSeenAt: hasBegun ? record.firstSeenAt : undefined, entries };
 }
 
 /** Returns the history before the latest replay, oldest first, split into series that each end in a dead letter. */

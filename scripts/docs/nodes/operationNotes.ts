@@ -170,7 +170,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'queue/cancelAll': {
     usage: see('Cancel tasks', 'cancel'),
     output:
-      '`queued` is approximate: it includes all tenants, excludes delayed tasks, and is null if RabbitMQ was not reached. `canceled` is false in a dry run.',
+      '`queued` is approximate and excludes delayed tasks. It is null if RabbitMQ was not reached, and for one tenant, where `summary` gives an upper bound. `canceled` is false in a dry run.',
   },
   'queue/retryNow': {
     usage: PAUSE,

@@ -39,7 +39,7 @@ test.each([
     expect(texts()).toEqual(['retrying', 'running', 'queued']);
     expect([await get('running'), await get('delayed')]).toMatchObject([
       { state: 'running' },
-      { state: 'canceled' },
+      { state: 'canceled', history: [{ event: 'dispatched' }, { event: 'canceled' }] },
     ]);
   },
 );
@@ -138,7 +138,11 @@ test('the CLI only counts without --yes, and refuses a blank tenant', async () =
     ]);
   expect(await cli()).toMatchObject({ code: 1, out: expect.stringContaining('about 1 queued') });
   expect((await cli('--tenant', '', '--yes')).error).toContain('Tenant is empty');
-  expect((await cli('--tenant', 'Typo', '--yes')).out).toContain('Check its spelling');
+  expect(JSON.parse((await cli('--tenant', 'Typo', '--yes', '--json')).out)).toMatchObject({
+    queued: null,
+    summary: expect.stringContaining('up to 1 queued'),
+    warnings: [expect.stringContaining('check its spelling')],
+  });
   await resume();
   await running.settled(1);
   expect(texts()).toEqual(['kept']);

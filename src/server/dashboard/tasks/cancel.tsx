@@ -65,7 +65,7 @@ export function cancelNotice({
 }: WithStop<CanceledByName>): Notice {
   if (isPending)
     return {
-      text: 'The cancellation is pending. No trigger has received such a task. If one has been sent, it will not run.',
+      text: 'The cancellation is pending. No trigger has received such a task. If one has been sent, it will not run. A ref counts only with Key Type set to Ref.',
     };
   const warning = stop && STOP_WARNINGS[stop];
   const text =
