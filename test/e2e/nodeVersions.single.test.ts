@@ -12,7 +12,7 @@ import {
 const VERSION_1 = {
   runsEqualItems: false,
   reusesResponses: false,
-  cancelStopsExecution: false,
+  cancelStopsItself: false,
   limitsRounds: false,
   monitorsBudgets: false,
   rejectsFixedExpressions: false,
@@ -20,7 +20,7 @@ const VERSION_1 = {
 const VERSION_2 = {
   runsEqualItems: true,
   reusesResponses: true,
-  cancelStopsExecution: true,
+  cancelStopsItself: true,
   limitsRounds: true,
   monitorsBudgets: true,
   rejectsFixedExpressions: false,
@@ -33,7 +33,7 @@ const BEHAVIOUR = [
   { version: 2, ...VERSION_2 },
   { version: 2.1, ...VERSION_2_1 },
   { version: 3, ...VERSION_2_1 },
-  { version: 4, ...VERSION_2_1 },
+  { version: 4, ...VERSION_2_1, cancelStopsItself: false },
 ];
 
 const PACKAGE = 'n8n-nodes-agent-swarm';
@@ -138,7 +138,7 @@ describe.each(BEHAVIOUR)('node version $version', ({ version, ...expected }) => 
     expect(callsOf(queue)).toHaveLength(expected.reusesResponses ? 1 : 2);
   });
 
-  test(`Cancel ${verb(expected.cancelStopsExecution, 'blocks', 'allows')} the next LLM request of the task`, async () => {
+  test(`Cancel ${verb(expected.cancelStopsItself, 'blocks', 'allows')} the next LLM request of its own execution`, async () => {
     const queue = named('canceled');
     const steps = [world.node.task('Cancel', 'cancel', { task: 'delivery' }), chainRoot()];
     const { id } = await consume(queue, steps, model(queue));
@@ -146,7 +146,7 @@ describe.each(BEHAVIOUR)('node version $version', ({ version, ...expected }) => 
     const [recorded] = await world.n8n.api.recorded(1, { workflowId: id });
     const { status } = await world.n8n.api.executionEnd(recorded?.id ?? '');
     expect([status, callsOf(queue).length]).toEqual(
-      expected.cancelStopsExecution ? ['error', 0] : ['success', 1],
+      expected.cancelStopsItself ? ['error', 0] : ['success', 1],
     );
   });
 

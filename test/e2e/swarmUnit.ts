@@ -163,7 +163,11 @@ export function testSwarmUnit(mode: SharedMode): void {
         [operation('task', 'cancel', { task: 'key', queue: name, key: 'parent' })],
         inTurn('Start', 'Act'),
       );
-      const [ended] = await world.n8n.api.recorded(1, { workflowId: id, status: 'error' }, 120_000);
+      const [ended] = await world.n8n.api.recorded(
+        1,
+        { workflowId: id, status: 'canceled' },
+        120_000,
+      );
       expect(ended?.id).toBe(execution);
       await expectStopped(name, 2);
       expect((await taskOf(name)).state).toBe('canceled');
