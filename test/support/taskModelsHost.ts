@@ -68,7 +68,11 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
     workflow: { nodeTypes: { getByNameAndVersion: () => undefined } },
     runExecutionData: { resultData: { runData: {} } },
     logger: { error: (text: string) => missing.push(text) },
-    additionalData: { hooks: { addHandler: (_at: string, end: never) => ends.push(end) } },
+    additionalData: {
+      hooks: {
+        addHandler: (at: string, end: never) => at === 'workflowExecuteAfter' && ends.push(end),
+      },
+    },
     getNode: () => ({ id: 'm', name: 'Limited Model', type: 'model', typeVersion: NEWEST_VERSION }),
     getInputConnectionData: async () => model,
     getNodeParameter: (name: string, _item: number, otherwise: unknown) => given[name] ?? otherwise,
