@@ -144,7 +144,17 @@ test('a list job erases no cell when it is tested too early or rows fail, and a 
   // Remove the first run's notification, which would be taken for that of the second.
   await page.reload();
   await openNode(page, 'AI Agent');
-  await typeInto(page, 'text', '{{ $json.data.company }}: {{ $json.data.notes.slice(0, 200) }}');
+  const prompt = '{{ $json.data.company }}: {{ $json.data.notes.slice(0, 200) }}';
+  const field = page.getByTestId('parameter-input-text').locator('.cm-content').first();
+  // If part of the old expression remains, every task fails with a syntax error.
+  await until(
+    'The new prompt',
+    async () => {
+      await typeInto(page, 'text', prompt);
+      return (await field.textContent()) === prompt;
+    },
+    90_000,
+  );
   await closeForm(page);
   await publishWorker();
   await runUntil(/^7 done, \$0\.\d+$/);
