@@ -209,7 +209,7 @@ class Replay {
     // be replayed forever.
     const isOwnReplay = delivery.headers[HEADER.replayBatch] === this.batch;
     if (isOwnReplay || !this.matches(summary)) return true;
-    // An unverified dead letter has lost its source, but must be selected as it is in a list.
+    // A failed signature check removes the source queue. Read it from the original, so that Replay agrees with Get Many.
     if (!this.sourceFilter.admits(delivery === given ? summary : readDeadLetter(given)))
       return true;
     progress.matched += 1;

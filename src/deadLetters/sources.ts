@@ -45,7 +45,7 @@ export interface LeftAlone {
   readonly left_alone?: Readonly<Record<string, number>>;
 }
 
-/** Applies `DeadLetterQueue.only`, and counts what it leaves out. */
+/** Admits the dead letters of the selected task queue, and counts those of other queues. */
 export class SourceFilter {
   private readonly others = new Map<string, number>();
 

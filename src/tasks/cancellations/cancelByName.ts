@@ -11,14 +11,8 @@ import { cancelQueried } from '../cancel';
 import type { Canceled, CancelOptions } from '../cancelSwarm';
 import { writeIds } from '../ids/idIndex';
 import { isKnown, locateUnder, type NameKind, onlyMatch } from '../locate';
-import {
-  type CancelMatch,
-  type CancelScope,
-  isWithin,
-  matchesWithin,
-  ownerOfChat,
-} from './matches';
-import type { Owner } from './rule';
+import { type CancelMatch, type CancelScope, isWithin, matchesWithin } from './matches';
+import { normalisedOwner, type Owner } from './rule';
 import { REMEMBER_CANCELED_MS, storeCancellations } from './store';
 
 export interface CancelQuery extends TaskQuery {
@@ -120,7 +114,7 @@ async function cancelChat(
 ): Promise<CanceledByName | undefined> {
   const found = kinds.includes('key') ? await locateUnder(redis, query) : undefined;
   if (found?.kind !== 'chat') return undefined;
-  if (!found.conversation || isWithin(ownerOfChat(found.conversation), allowed)) {
+  if (!found.conversation || isWithin(normalisedOwner(found.conversation), allowed)) {
     const result = await cancelQueried(redis, query, options);
     if (found.conversation ?? found.legacyRun) return result;
   }

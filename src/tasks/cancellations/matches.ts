@@ -1,10 +1,9 @@
 import { jsonIn, isObject } from '../../core/json';
-import { textIn } from '../../core/values/text';
 import type { TaskName, TaskQuery } from '../../domain/task';
 import type { RedisClient } from '../../redis/client';
 import { hasFingerprint, readTask } from '../../redis/taskRecord';
 import { findMatches, isKnown, type Located, type NameKind } from '../locate';
-import { type Owner, ownerOfRecord } from './rule';
+import { normalisedOwner, type Owner, ownerOfRecord } from './rule';
 
 /** The tasks that a Cancel may touch. A missing property allows any value. */
 export interface CancelScope {
@@ -29,11 +28,6 @@ export const isWithin = (owner: Partial<Owner>, { owners }: CancelScope): boolea
       tenant === owner.tenant && client === owner.client,
   );
 
-export const ownerOfChat = ({ tenant, client }: Owner): Owner => ({
-  tenant: textIn(tenant) ?? '',
-  client: client.replace(/\/$/, ''),
-});
-
 /** Returns the known tasks within the scope that have the name as one kind. */
 export async function matchesWithin(
   redis: RedisClient,
@@ -56,7 +50,7 @@ export async function matchesWithin(
     const isMessage = 'run' in found;
     const isHeld = !isMessage && record.fingerprint === undefined;
     const owner = isMessage
-      ? found.conversation && ownerOfChat(found.conversation)
+      ? found.conversation && normalisedOwner(found.conversation)
       : isHeld
         ? await ownerOfHeld(redis, found)
         : ownerOfRecord(found.key, record);

@@ -43,10 +43,14 @@ export interface Owner {
   readonly client: string;
 }
 
-export const ownerOf = (task: Task): Owner => ({
-  tenant: textIn(task.reference.tenant) ?? '',
-  client: clientOf(task).replace(/\/$/, ''),
+/** Cleans the tenant, and removes the slash that follows a client's name in messages and conversations. */
+export const normalisedOwner = ({ tenant, client }: Owner): Owner => ({
+  tenant: textIn(tenant) ?? '',
+  client: client.replace(/\/$/, ''),
 });
+
+export const ownerOf = (task: Task): Owner =>
+  normalisedOwner({ tenant: task.reference.tenant ?? '', client: clientOf(task) });
 
 export function ownerOfRecord(
   key: string,
