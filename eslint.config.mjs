@@ -39,9 +39,13 @@ const calls = (name, message) => ({
   message,
 });
 
-const NO_DEFAULT_EXPORT = [
+const RESTRICTED_EVERYWHERE = [
   { selector: 'ExportDefaultDeclaration', message: 'Export by name.' },
   { selector: 'ExportSpecifier[exported.name="default"]', message: 'Export by name.' },
+  {
+    selector: 'MemberExpression[object.name="URL"][property.name="canParse"]',
+    message: 'Use urlIn: URL.canParse rejects some valid URLs in Node 20.',
+  },
 ];
 
 /** Patterns that match the names of undocumented n8n and LangChain internals. */
@@ -75,7 +79,7 @@ export default defineConfig(
     },
     rules: {
       eqeqeq: ['error', 'always', { null: 'ignore' }],
-      'no-restricted-syntax': ['error', ...NO_DEFAULT_EXPORT],
+      'no-restricted-syntax': ['error', ...RESTRICTED_EVERYWHERE],
       'max-lines': ['error', { max: 500, skipBlankLines: true, skipComments: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
       '@typescript-eslint/switch-exhaustiveness-check': [
@@ -137,7 +141,7 @@ export default defineConfig(
     rules: {
       'no-restricted-syntax': [
         'error',
-        ...NO_DEFAULT_EXPORT,
+        ...RESTRICTED_EVERYWHERE,
         calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settlement/settle.ts.'),
         calls(
           '/^(nack|nackAll|requeueSome)$/',
@@ -206,7 +210,7 @@ export default defineConfig(
     rules: {
       'no-restricted-syntax': [
         'error',
-        ...NO_DEFAULT_EXPORT,
+        ...RESTRICTED_EVERYWHERE,
         {
           selector: `Identifier[name=/^(${INTERNALS.join('|')})$/]`,
           message: 'Use internals of n8n and LangChain through nodes/internals.',

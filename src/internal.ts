@@ -65,6 +65,7 @@ export {
   splitList,
   textIn,
 } from './core/values/text';
+export { urlIn } from './core/values/urls';
 export type { CostPeriod } from './costs/dateRange';
 export { formatCost, formatDollars, formatNames } from './costs/format';
 export { bookAbandonedRequests } from './costs/inFlight';

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type Fields, fieldsIn } from '../../src/internal';
+import { type Fields, fieldsIn, urlIn } from '../../src/internal';
 import { wrapMethod } from './wrapMethod';
 
 /*
@@ -110,11 +110,11 @@ export function afterToolCall(context: ISupplyDataFunctions, ended: () => void):
  */
 export function urlOf({ uri, url, baseURL }: Fields): URL | undefined {
   const target = (url ?? uri) as string | URL | undefined;
-  const isRelative = typeof baseURL === 'string' && !URL.canParse(String(target));
+  const isRelative = typeof baseURL === 'string' && !urlIn(String(target));
   const whole = isRelative
     ? `${baseURL.replace(/\/$/, '')}${String(target ?? '')}`
     : String(target);
-  return URL.canParse(whole) ? new URL(whole) : undefined;
+  return urlIn(whole);
 }
 
 export const isStream = (value: unknown): boolean => typeof fieldsIn(value).pipe === 'function';

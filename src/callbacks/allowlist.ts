@@ -1,5 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 
+import { urlIn } from '../core/values/urls';
+
 /** The allowlist of an API client, which replaces the shared allowlist for that client. */
 export interface ClientAllowlist {
   readonly name: string;
@@ -34,7 +36,7 @@ export const hasAllowlist = ({ addresses, clients = [] }: Allowlists): boolean =
 
 /** Parses an HTTP(S) URL. Returns undefined if it is invalid, has another scheme or contains credentials. */
 export function parseUrl(text: string): URL | undefined {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const url = urlIn(text);
   const isPlain = url && /^https?:$/.test(url.protocol) && url.username + url.password === '';
   return isPlain ? url : undefined;
 }

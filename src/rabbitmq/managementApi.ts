@@ -12,6 +12,7 @@ import {
   ValidationError,
 } from '../core/errors';
 import type { Fields } from '../core/fields';
+import { urlIn } from '../core/values/urls';
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 import { shellCommand } from '../core/commands';
@@ -199,7 +200,7 @@ const PAGE = /(?:\/api\/*|(?<!\/)\/+)$/;
  */
 export function readManagementUrl(label: string, text: string | undefined): string | undefined {
   if (text === undefined) return undefined;
-  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const url = urlIn(text);
   if (!url || !/^https?:$/.test(url.protocol)) {
     throw new ValidationError(
       label,

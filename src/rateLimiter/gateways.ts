@@ -3,6 +3,7 @@ import {
   retryWhileUnavailable,
   type RetryWhileUnavailableOptions,
 } from '../core/retryWhileUnavailable';
+import { urlIn } from '../core/values/urls';
 import { providerAtHost } from '../domain/providers/lookup';
 import type { RedisSettings } from '../domain/settings';
 import { poolNameOf, type RedisClient, withRedis } from '../redis/client';
@@ -21,8 +22,9 @@ import { RateLimits } from './rateLimits';
  * The API version is dropped because some clients append it themselves. Gemini's requests also append the model.
  */
 export function gatewayAt(baseUrl = ''): string | undefined {
-  if (!URL.canParse(baseUrl)) return undefined;
-  const { host, hostname, pathname } = new URL(baseUrl);
+  const url = baseUrl && urlIn(baseUrl);
+  if (!url) return undefined;
+  const { host, hostname, pathname } = url;
   if (providerAtHost(hostname)) return undefined;
   const path = pathname.split('/').filter(Boolean);
   if (path.at(-2) === 'models') path.splice(-2);

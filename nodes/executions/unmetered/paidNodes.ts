@@ -8,6 +8,7 @@ import {
   providerOfCredential,
   providerOfNode,
   recognizeApi,
+  urlIn,
 } from '../../../src/internal';
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
@@ -75,8 +76,7 @@ const PLACEHOLDER = 'expression';
 function fixedUrlOf(parameter: string): URL | undefined {
   const [start = '', ...others] = parameter.replace(/^=/, '').split('{{');
   const afterExpressions = others.map((part) => part.slice(part.lastIndexOf('}}') + 2));
-  const [url, base] = [[start, ...afterExpressions].join(PLACEHOLDER), `https://${PLACEHOLDER}`];
-  return URL.canParse(url, base) ? new URL(url, base) : undefined;
+  return urlIn([start, ...afterExpressions].join(PLACEHOLDER), `https://${PLACEHOLDER}`);
 }
 
 /**

@@ -2,6 +2,8 @@ import type { Format } from 'ajv';
 import { fullFormats } from 'ajv-formats/dist/formats';
 import { z } from 'zod/v4';
 
+import { urlIn } from '../../core/values/urls';
+
 type Formats = Readonly<Record<string, Format>>;
 
 function matches(format: Format, text: string): boolean {
@@ -19,7 +21,7 @@ const international = (format: Format) => (text: string) =>
 const withoutSeconds = z.iso.datetime({ offset: true, precision: -1 });
 
 /** Checks the `uri` format, also accepting unencoded URLs such as `https://de.wikipedia.org/wiki/Köln`. */
-const uri = (text: string) => URL.canParse(text) || matches(fullFormats.uri, text);
+const uri = (text: string) => urlIn(text) !== undefined || matches(fullFormats.uri, text);
 
 /** The formats that are always checked, whatever the node version. Other formats require `ASSERT_FORMATS`. */
 export const BASIC_FORMATS: Formats = {
@@ -35,7 +37,7 @@ export const ALL_FORMATS: Formats = {
   ...fullFormats,
   ...BASIC_FORMATS,
   // Ajv's `url` pattern backtracks exponentially, and rejects private IP addresses.
-  url: (text: string) => /^(?:https?|ftp):\/\//i.test(text) && URL.canParse(text),
+  url: (text: string) => /^(?:https?|ftp):\/\//i.test(text) && urlIn(text) !== undefined,
   // `byte` means Base64. Ajv's own check is too lax: it accepts any string that contains an empty line.
   byte: (text: string) => z.base64().safeParse(text.replace(/\r?\n/g, '')).success,
   'idn-email': international(fullFormats.email),

@@ -1,3 +1,4 @@
+import { urlIn } from '../../core/values/urls';
 import type { Provider } from './provider';
 import { PROVIDERS } from './table';
 
@@ -15,8 +16,7 @@ export function isHostIn(patterns: readonly string[] | undefined, hostname: stri
 }
 
 /** Returns the host name of a base URL, or an empty string if there is none. */
-export const hostOf = (address = ''): string =>
-  URL.canParse(address) ? new URL(address).hostname : '';
+export const hostOf = (address = ''): string => (address && urlIn(address)?.hostname) ?? '';
 
 export const providerNamed = (name: string): Provider | undefined =>
   PROVIDERS.find((one) => one.name === name);
