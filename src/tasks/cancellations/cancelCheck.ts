@@ -91,12 +91,19 @@ export class CancelCheck {
     return { at, by, allowsResend, covers, isAll: name.kind === 'queue' };
   }
 
-  private async claims(task: Task, one: NamedCancellation): Promise<boolean> {
+  private async claims(task: Task, { cancellation }: NamedCancellation): Promise<boolean> {
     const { tag, headers } = task.delivery;
     const message = `${task.fingerprint.slice(0, 16)} ${task.firstSeen} `;
     const own = `${message}${this.id}:${tag.epoch}.${tag.number}`;
-    let { claimant } = one.cancellation;
-    if (claimant === '') claimant = await claimCancellation(this.redis, this.queueId, one, own);
+    let { claimant } = cancellation;
+    if (claimant === '')
+      claimant = await claimCancellation(
+        this.redis,
+        this.queueId,
+        cancellation,
+        namesOf(task),
+        own,
+      );
     // A message may have moved to an overflow queue after its claim. It then carries the time of its first arrival.
     return claimant === own || (HEADER.queue in headers && claimant?.startsWith(message) === true);
   }

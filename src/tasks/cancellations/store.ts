@@ -56,15 +56,19 @@ export async function readCancellations(
   return { revision, found: lists.map((names) => names.flatMap(read)) };
 }
 
-/** Sets the `claimant` of a cancellation, unless another message was first. Returns the claimant that it now has. */
+/**
+ * Sets the `claimant` of a cancellation under each of a message's names, unless another message was first under any of
+ * them. Returns the claimant that it now has.
+ */
 export async function claimCancellation(
   redis: RedisClient,
   queueId: string,
-  { name, cancellation: { at } }: NamedCancellation,
+  { at }: Cancellation,
+  names: readonly CancelName[],
   claimant: string,
 ): Promise<string> {
   const keys = redis.keys.cancellations(queueId);
-  return await claimScript.run(redis, keys, { field: fieldOf(name), at, claimant });
+  return await claimScript.run(redis, keys, { at, claimant, fields: names.map(fieldOf) });
 }
 
 const storeScript = luaScript(__dirname, 'storeCancellations', {
@@ -75,6 +79,6 @@ const storeScript = luaScript(__dirname, 'storeCancellations', {
 
 const claimScript = luaScript(__dirname, 'claimCancellation', {
   keys: { cancellations: lua.key },
-  args: { field: lua.text, at: lua.number, claimant: lua.text },
+  args: { at: lua.number, claimant: lua.text, fields: lua.list(lua.text) },
   reply: lua.reply<string>(),
 });

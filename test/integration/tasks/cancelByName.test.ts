@@ -110,6 +110,24 @@ test.each([
   },
 );
 
+test.each([
+  ['task ID', 'id', 'other'],
+  ['key', 'other', 'id'],
+])(
+  'a pending Cancel covers only the first undated message, even if that has only the %s',
+  async (_name, taskId, key) => {
+    const body = { task_id: 'id', intent: 'work' };
+    const { cancel, running, host } = await cancelQueue(world);
+    await cancel('id');
+    const headers = { [HEADER.idempotencyKey]: key };
+    await world.plain.publish('work', { ...body, task_id: taskId }, { headers });
+    await running.settled(1);
+    await world.plain.publish('work', body, { type: 'second' });
+    await running.settled(2);
+    expect(host.runs).toMatchObject([{ items: [{ swarm: { message: { type: 'second' } } }] }]);
+  },
+);
+
 test('a ref is refused without Key Type, and cancels all of its tasks with it', async () => {
   const { send, cancel, running, get } = await cancelQueue(world, {}, failing());
   for (const id of ['a', 'b']) await send(id, id, { ref: 'orders/1' });
