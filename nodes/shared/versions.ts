@@ -131,7 +131,10 @@ const SINCE = {
   cancelsWhatWasSent: 4,
   /** Stop Execution ends the execution, instead of only aborting its LLM requests. */
   cancelEndsExecution: 4,
-  /** Dead Letter operations find the trigger's dead-letter queue, and keep to the named queue as Discard always does. */
+  /**
+   * Dead Letter operations use the dead-letter queue that is set in the trigger, and skip the dead letters of other task
+   * queues in it. Discard skips them in every version.
+   */
   selectsSourceQueue: 4,
   /** Replay counts and warns of the updates that a newer one has superseded. */
   warnsOfSuperseded: 4,

@@ -18,7 +18,10 @@ export interface DeadLetterQueue {
   readonly queue: string;
   /** The Redis that holds the index of this queue. Without it, every read has to fetch all messages from RabbitMQ. */
   readonly withRedis?: WithRedis | undefined;
-  /** Selects the dead letters of one task queue, and perhaps those that name none. See `deadLettersOf`. */
+  /**
+   * Restricts operations to the dead letters that came from the task queue `source`. `withUnknown` also includes those
+   * whose task queue is not recorded. See `deadLettersOf`.
+   */
   readonly only?: { readonly source: string; readonly withUnknown: boolean } | undefined;
 }
 

@@ -10,7 +10,7 @@ type Servers = Pick<DeadLetterQueue, 'broker' | 'withRedis'>;
 
 const UNKNOWN = '(unknown)';
 
-/** Dead letters can be read without Redis, so an unavailable Redis counts as one that knows no queue. */
+/** Returns the registered queues, or none if Redis is unavailable, because dead letters must stay readable then. */
 const knownQueues = async ({ broker, withRedis }: Servers) =>
   (withRedis &&
     (await withRedisIfFast(withRedis, (redis) => queuesIn(redis, broker.vhost), 3000))) ??
@@ -53,7 +53,7 @@ export class SourceFilter {
 
   admits({ queue }: DeadLetterSummary): boolean {
     const { only } = this.queue;
-    // RabbitMQ names the lane if it dead-letters a message itself.
+    // If RabbitMQ dead-letters a message from an overflow queue, it records `<task queue>.lane.<n>` as the source.
     const source = queue?.replace(/\.lane\.\d+$/, '');
     if (!only || (source === undefined ? only.withUnknown : source === only.source)) return true;
     this.others.set(source ?? UNKNOWN, (this.others.get(source ?? UNKNOWN) ?? 0) + 1);

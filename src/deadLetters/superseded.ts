@@ -10,7 +10,7 @@ import type { DeadLetter, DeadLetterSummary } from './deadLetter';
  * Returns whether an update with the dead letter's key was sent later, and has run or is running. A replay would then
  * overwrite its result. Redis knows this for as long as it has the later task's record.
  *
- * @param fingerprint that of the dead letter's content, if known
+ * @param fingerprint the hash of the dead letter's content, if known
  */
 export async function isSuperseded(
   redis: RedisClient,
@@ -33,7 +33,7 @@ export async function isSuperseded(
   return !isOwn && (task.sentAt ?? task.firstSeenAt ?? 0) >= Date.parse(sent);
 }
 
-/** Returns the fingerprint of a dead letter as the index shows it, without the original message. */
+/** Returns the fingerprint of a dead letter that was read for display, and therefore lacks its raw message. */
 export function shownFingerprint({ headers, body }: Partial<DeadLetter>): string | undefined {
   const { data: reference } = readReference(body);
   return stringIn(headers?.[HEADER.fingerprint]) ?? (reference && fingerprintOf(reference));

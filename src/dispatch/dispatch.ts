@@ -176,7 +176,7 @@ class Dispatch {
   private isRedisDown = false;
   /** Lower bound on the next task's send timestamp, as Unix time in ms. */
   private earliestSentAt = 0;
-  /** A hash that tells this call of Dispatch from the sender's other calls. See `HEADER.sender`. */
+  /** A hash that distinguishes this call of Dispatch from other calls by the same sender. See `HEADER.sender`. */
   private call: string | undefined;
   private readonly ownOrigin: Origin = { name: randomUUID() };
   /** How many identical items have been seen so far, keyed by the first such item's idempotency key. */

@@ -79,7 +79,7 @@ export async function cancelByName(
       ...options,
       date,
     });
-    // A trigger may have been quicker to apply the stored cancellation.
+    // Also report success if a trigger has already applied the cancellation that this call stored.
     const wasUnfinished = matches.includes(match) ? !match.hasEnded : matches.length === 0;
     const canceled = one.canceled || (wasUnfinished && one.state === 'canceled');
     if (!result || (canceled && !result.canceled))

@@ -81,7 +81,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     readonly fields: F;
     /** Options in addition to `commonOptions`. */
     readonly options?: O;
-    /** Whether the operation keeps to the named queue in every node version. */
+    /** Whether the operation skips the dead letters of other task queues even before node version 4. */
     readonly alwaysSelectsSource?: true;
     /** Processes one input item and returns its output items. */
     forItem(
