@@ -6,10 +6,10 @@ import {
 } from 'n8n-workflow';
 
 import { LEGACY_AGENT_SWARM, withLegacy } from '../legacy/descriptions';
-import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
 import { checkNode } from '../internals/checks';
+import { continueMetering } from '../metering/continueMetering';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { credentialTest } from '../shared/credentialTest';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';

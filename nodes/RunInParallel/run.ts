@@ -8,13 +8,13 @@ import {
 } from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
-import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
 import { readCallChain } from '../internals/callChain';
 import { checkNode } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
 import { isTest } from '../internals/execution';
+import { continueMetering } from '../metering/continueMetering';
 import { collect } from './collect';
 import { form } from './description';
 import { requireWorker, showWorker } from './editorTest';

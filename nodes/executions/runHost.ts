@@ -21,8 +21,8 @@ import { stopExecution } from '../internals/stopExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { liveTokensIn } from './deliveryFinder';
 import { behaviourOf } from '../shared/versions';
+import { readUnmeteredAfterWait } from './meteringGaps/afterWait';
 import { taskOutputsOf } from './taskOutputs';
-import { readUnmeteredAfterWait } from './unmetered/findings';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
 
 /**

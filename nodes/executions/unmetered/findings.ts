@@ -1,21 +1,10 @@
-import type { ITriggerFunctions } from 'n8n-workflow';
-
 import { dayIn, MAX_UNMETERED, type UnmeteredChange } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import { startItemsHandledBy } from '../../internals/lastOutput';
-import { flowIn, graphOf, runsIn } from '../../internals/nodeRuns';
-import { type ObservedExecution, readExecution } from '../../internals/subExecutions';
+import type { ObservedExecution } from '../../internals/subExecutions';
 import { coverageIn } from '../meteredRuns';
-import { METERING_PLAN } from '../meteringPlan';
 import { rootsOf } from './paidNodes';
-import {
-  labelOf,
-  type PaidNodes,
-  paidNodesOf,
-  type SavedCall,
-  SavedCalls,
-  unmeteredIn,
-} from './paidRuns';
+import type { SavedCall } from './paidRuns';
 
 /**
  * The key under which `Findings` is stored in n8n's per-execution flow context. It is set only if the workflow calls a
@@ -83,27 +72,6 @@ export function namesBelow(findings: Findings, record: ExecutionRecord, caller: 
 }
 
 /**
- * Adds to `findings` the unmetered nodes of sub-workflows that could not be monitored while they ran, for example after
- * a Wait node. Their executions are read from n8n's database.
- */
-export async function readUnobserved(
-  findings: Findings,
-  record: ExecutionRecord,
-  { callers }: PaidNodes,
-): Promise<void> {
-  for (const caller of callers) {
-    const saved = new SavedCalls(METERING_PLAN in flowIn(record));
-    const calls = callsOf(findings, caller.name);
-    const { runs: from, unread } = calls;
-    const runs = runsIn(record, caller.name).length;
-    const label = labelOf(caller.name);
-    Object.assign(calls, { runs: Math.max(from, runs), unread: [] });
-    for (const call of unread) addNames(calls, await saved.ofCall(call, label), Math.max(from, 1));
-    addNames(calls, await saved.ofRuns(record, caller, from, label), runs);
-  }
-}
-
-/**
  * A node that caused unmetered AI requests. `names` is what the task's usage report will list. Normally that is the
  * node's own name. If the node called a sub-workflow, `names` lists the sub-workflow's unmetered nodes.
  */
@@ -146,30 +114,4 @@ export function changesTo(
     changes.set(key, { added, removed, workflow: findings.workflow, timeZone, day: findings.day });
   }
   return changes;
-}
-
-/**
- * Finds the nodes that made unmetered AI requests after a Wait node. The consumer calls this when a task's execution
- * has finished, and passes the execution record that n8n saved.
- */
-export async function readUnmeteredAfterWait(
-  context: ITriggerFunctions,
-  execution: string,
-  record: ExecutionRecord,
-  taskKey: string,
-): Promise<UnmeteredChange | undefined> {
-  const findings = flowIn(record)[FINDINGS] as Findings | undefined;
-  if (!findings) return undefined;
-  // Prefer the workflow saved with the execution, because the current workflow may have been edited during the wait.
-  const workflow = (await readExecution(execution))?.workflow ?? graphOf(context);
-  const nodes = paidNodesOf(workflow);
-  await readUnobserved(findings, record, nodes);
-  const found = [
-    ...unmeteredIn(record, nodes).map((node) => ({ node, names: [labelOf(node)] })),
-    ...Object.keys(findings.calls).map((node) => ({
-      node,
-      names: namesBelow(findings, record, node),
-    })),
-  ];
-  return changesTo(findings, { workflow, record }, found, true).get(findings.batch ? taskKey : ALL);
 }

@@ -22,7 +22,8 @@ const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
 /**
  * Returns a built-in node's type without the package prefix and the `Tool` suffix, or an empty string for other nodes.
  */
-const kindOf = ({ type }: INode): string => N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
+export const kindOf = ({ type }: INode): string =>
+  N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
 
 const MODEL = /^(?:lm|embeddings|reranker)[A-Z]/;
 
@@ -148,13 +149,6 @@ export const isSelector = (node: INode): boolean => kindOf(node) === 'modelSelec
 export const callsWorkflow = (node: INode): boolean =>
   /^(?:execute|tool|retriever)Workflow$/.test(kindOf(node)) && !node.disabled;
 
-/**
- * Matches this package's node types that turn LLM metering back on. In a sub-workflow or after a Wait node, metering is
- * off until one of these nodes runs.
- */
-const OWN_TYPE = /\.(?:agentSwarm|runInParallel|rateLimitedChatModel)(?:Tool)?$/;
-export const isOwn = ({ type, disabled }: INode): boolean => OWN_TYPE.test(type) && !disabled;
-
 const ENDING = ['complete', 'deadLetter', 'fail', 'fanOut', 'handOff', 'retryLater'];
 
 /**
@@ -169,7 +163,7 @@ export const endsTask = ({ parameters }: INode): boolean =>
  *
  * @param isMain true to follow the main outputs, false to follow the AI outputs
  */
-function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean): string[] {
+export function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean): string[] {
   return Object.entries(connections[node] ?? {})
     .filter(([type]) => (type === 'main') === isMain)
     .flatMap(([, outputs]) => outputs.flatMap((targets) => targets ?? []))
@@ -183,51 +177,4 @@ export function rootsOf(workflow: WorkflowGraph, node: string): string[] {
   const all = new Set([node]);
   for (const name of all) for (const target of targetsOf(workflow, name, false)) all.add(target);
   return [...all].filter((name) => targetsOf(workflow, name, false).length === 0);
-}
-
-/**
- * Returns a node's enabled sub-nodes at any depth, except models that are connected through a Rate-Limited Chat Model.
- */
-function subNodesOf(workflow: WorkflowGraph, root: INode): INode[] {
-  const found = new Set([root]);
-  for (const parent of found) {
-    if (isLimiter(parent)) continue;
-    for (const node of workflow.nodes) {
-      if (!node.disabled && targetsOf(workflow, node.name, false).includes(parent.name))
-        found.add(node);
-    }
-  }
-  return [...found].slice(1);
-}
-
-/**
- * Searches downstream from a point in the workflow for nodes that call a paid AI API or a sub-workflow.
- *
- * @param from the search starts at the nodes in `next` and at the successors of `waiting`. Defaults to the sub-workflow
- *   trigger.
- * @param endsAtOwn whether to stop at this package's nodes, which turn LLM metering back on for the nodes after them
- */
-export function reachableNodes(
-  workflow: WorkflowGraph,
-  from: { readonly waiting?: string | undefined; readonly next: readonly string[] } | undefined,
-  endsAtOwn: boolean,
-): INode[] {
-  const starts = workflow.nodes.filter((node) =>
-    /^(?:executeWorkflowTrigger|start)$/.test(kindOf(node)),
-  );
-  const { waiting = '', next } = from ?? { next: starts.map(({ name }) => name) };
-  const names = new Set([...next, ...targetsOf(workflow, waiting, true)]);
-  const found = new Set<INode>();
-  for (const name of names) {
-    const node = workflow.nodes.find((one) => one.name === name);
-    const together = node && !node.disabled ? [node, ...subNodesOf(workflow, node)] : [];
-    // Stop searching at a node that turns metering back on. An Agent Swarm node attached as a tool does not count,
-    // because the agent may never call it.
-    const isCovered =
-      endsAtOwn && together.some((one) => isLimiter(one) || (one === node && isOwn(one)));
-    if (isCovered) continue;
-    for (const one of together) found.add(one);
-    for (const target of targetsOf(workflow, name, true)) names.add(target);
-  }
-  return [...found].filter((node) => isPaid(node) || callsWorkflow(node));
 }

@@ -1,13 +1,6 @@
-import type {
-  IExecuteFunctions,
-  INode,
-  INodeExecutionData,
-  ISupplyDataFunctions,
-} from 'n8n-workflow';
+import type { IExecuteFunctions, INodeExecutionData, ISupplyDataFunctions } from 'n8n-workflow';
 
 import {
-  expectUnmetered,
-  MAX_UNMETERED,
   type LiveToken,
   recordUnmetered,
   type RedisSettings,
@@ -16,23 +9,15 @@ import {
   type WithRedis,
   withTimeout,
 } from '../../../src/internal';
-import {
-  afterNode,
-  beforeNode,
-  canFollowExecution,
-  executionKey,
-  isTest,
-} from '../../internals/execution';
+import { afterNode, beforeNode, executionKey, isTest } from '../../internals/execution';
 import {
   callerIn,
-  callersOf,
   type ExecutionRecord,
   firstCallerOf,
   flowContextOf,
 } from '../../internals/executionRecord';
-import { graphOf, pendingNodes, recordOf, runsIn } from '../../internals/nodeRuns';
+import { graphOf, recordOf, runsIn } from '../../internals/nodeRuns';
 import { reportMissing } from '../../internals/report';
-import { deletedExecutions } from '../../internals/savedExecution';
 import {
   type ObservedExecution,
   observeSubExecutions,
@@ -46,6 +31,7 @@ import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../delivery
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
 import { hasCalledUnknownHost } from '../meteredRuns';
+import { GapWatch, type WatchedExecution } from '../meteringGaps/gapWatch';
 import { planOf } from '../meteringPlan';
 import {
   addNames,
@@ -56,10 +42,9 @@ import {
   type Findings,
   type Found,
   namesBelow,
-  readUnobserved,
 } from './findings';
-import { endsTask, isOwn, isPaid, postsToUnknownHost, reachableNodes } from './paidNodes';
-import { labelOf, type PaidNodes, paidNodesOf, SavedCalls, unmeteredIn } from './paidRuns';
+import { endsTask, postsToUnknownHost } from './paidNodes';
+import { labelOf, type PaidNodes, paidNodesOf, unmeteredIn } from './paidRuns';
 import {
   declaresBudget,
   type Place,
@@ -76,7 +61,7 @@ import {
  *
  * The first node of this package to run in an execution starts a `Watch`, which also covers the execution's
  * sub-workflows. If no node of this package runs after a Wait node, the consumer reads the saved record instead
- * (findings.ts).
+ * (`meteringGaps`).
  */
 
 type Context = IExecuteFunctions | ISupplyDataFunctions;
@@ -175,10 +160,7 @@ function startWatch(
   return new Watch(context, { workflow, record, nodes, findings, trigger, start, readTasks });
 }
 
-interface Watched extends ObservedExecution {
-  readonly nodes: PaidNodes;
-  readonly findings: Findings;
-  readonly trigger: INode | undefined;
+interface Watched extends WatchedExecution {
   /**
    * Where monitoring began: at the trigger, in a sub-workflow or after a Wait node. Determines the advice shown for
    * nodes that ran unmetered before that point.
@@ -203,37 +185,26 @@ class Watch {
    * n8n keeps no record of its run if the execution is stopped or crashes.
    */
   private inProgress: string | undefined;
-  /**
-   * Nodes that could call a paid AI API in a part of the execution that cannot be monitored. They are reported as
-   * unmetered as a precaution.
-   */
-  private readonly unobservable: string[] = [];
-  private hasEndedTask = false;
+  private readonly gaps: GapWatch;
   private hasBudget: boolean;
   private readRedis: (() => Promise<RedisSettings>) | undefined;
   private tasks: Promise<LiveToken[]> | undefined;
-  /** Promise chains that serialize the reads of n8n's database and the writes to Redis. Neither rejects. */
-  private reads: Promise<unknown> = Promise.resolve();
+  /** Serializes the writes to Redis. Never rejects. */
   private writes: Promise<unknown> | undefined;
 
   constructor(
     private readonly context: Context,
     private readonly watched: Watched,
   ) {
-    const { workflow, record, nodes, findings, trigger } = watched;
+    const { workflow, record, nodes, findings } = watched;
     this.hasBudget = plansBudget(planOf(context)) || declaresBudget(workflow.nodes);
     const recorded = Object.values(findings.recorded).flat();
     this.ranBefore = unmeteredIn(record, nodes).filter((name) => !recorded.includes(name));
-    // Before the execution was suspended, the trigger may have been given a warning about nodes that might run
-    // unmetered. Remove that warning: after resuming, only nodes that actually ran are reported.
-    if (trigger) withdrawWarning(record, trigger.name);
-    delete findings.ahead;
     if (recorded.length > 0) this.warned = watchedIn(nodes);
-    if (!canFollowExecution(context)) {
-      const all = reachableNodes(workflow, { waiting: trigger?.name, next: [] }, false);
-      this.read(async () => this.unobservable.push(...(await new SavedCalls(false).couldRun(all))));
-    }
-    this.read(() => readUnobserved(findings, record, nodes));
+    this.gaps = new GapWatch(context, watched, {
+      hasBudget: () => this.hasBudget,
+      write: (operation) => this.write(operation),
+    });
     this.observesCalls = observeSubExecutions(context, {
       started: (call, execution) => this.started(call, execution),
       returned: (call) => this.returned(call),
@@ -253,17 +224,7 @@ class Watch {
     const key = executionKey(context) ?? {};
     if (!this.joined.has(key)) this.follow(context);
     this.joined.add(key);
-    this.hasEndedTask ||= endsTask(context.getNode());
-    if (this.watched.start === 'sub_workflow' && endsCaller(context)) {
-      // This sub-workflow is about to end the task, but its callers have been unmonitored since they resumed from a
-      // Wait node. n8n has not yet saved which of their nodes ran. Report every node that could have made an AI
-      // request.
-      this.read(async () => {
-        for await (const { flow } of callersOf(parentContext(context))) {
-          this.unobservable.push(...((flow[FINDINGS] as Findings | undefined)?.ahead ?? []));
-        }
-      });
-    }
+    this.gaps.joined(context);
     await this.update(true);
   }
 
@@ -272,7 +233,7 @@ class Watch {
     const isWatched = recordOf(context) === record;
     afterNode(context, async (node) => {
       if (isWatched) this.ran(node);
-      if (isWatched && record.waitTill) this.read(() => this.suspending());
+      if (isWatched) this.gaps.ran();
       await this.update(false);
     });
     beforeExecutionEnd(context, async () => {
@@ -300,25 +261,18 @@ class Watch {
 
   private returned(call: SubExecution): void {
     const { findings, record } = this.watched;
-    const { caller, execution, ids, isDetached } = call;
+    const { caller, execution, isDetached } = call;
     const calls = callsOf(findings, caller);
     const run = Math.max(runsIn(record, caller).length, calls.runs + 1);
-    const saved = new SavedCalls(planOf(this.context) !== undefined);
-    if (!execution) {
-      // The sub-workflow's execution was not found, which suggests that n8n's internals have changed. Do not report
-      // that for a failed call, whose sub-workflow may never have started.
-      if (!call.hasFailed) reportMissing(this.context, 'sub_executions');
-      if (ids)
-        this.read(async () => addNames(calls, await saved.ofCall(ids, labelOf(caller)), run));
-    } else if (isDetached) {
-      this.read(async () => addNames(calls, await saved.couldRunIn(execution.workflow), run));
-    } else {
-      const names = this.namesIn(call);
-      this.running.delete(call);
-      watches.delete(execution.record);
-      if (!execution.record.waitTill) addNames(calls, names, run);
-      else calls.unread.push({ ...ids, names, pending: pendingNodes(execution.record) });
-    }
+    // If the sub-workflow's execution was not found, n8n's internals may have changed. Do not report that for a failed
+    // call, whose sub-workflow may never have started.
+    if (!execution && !call.hasFailed) reportMissing(this.context, 'sub_executions');
+    if (!execution || isDetached) return this.gaps.lostSightOf(call, run, []);
+    const names = this.namesIn(call);
+    this.running.delete(call);
+    watches.delete(execution.record);
+    if (execution.record.waitTill) this.gaps.lostSightOf(call, run, names);
+    else addNames(calls, names, run);
   }
 
   private ran(node: string): void {
@@ -326,7 +280,7 @@ class Watch {
     if (node === this.inProgress) this.inProgress = undefined;
     if (!nodes.callers.some(({ name }) => name === node)) return;
     if (this.observesCalls) callsOf(findings, node).runs = runsIn(record, node).length;
-    else this.read(() => readUnobserved(findings, record, nodes));
+    else this.gaps.readCalls();
   }
 
   private namesIn(call: SubExecution): string[] {
@@ -340,7 +294,7 @@ class Watch {
    * @param mayEndTask whether the task may end next, in which case pending writes from earlier updates are awaited too
    */
   private async update(mayEndTask: boolean): Promise<void> {
-    await this.reads;
+    await this.gaps.reads;
     try {
       const found = this.compare();
       const changes =
@@ -405,54 +359,12 @@ class Watch {
     }
     const within = start === 'sub_workflow' ? workflow : undefined;
     if (this.inProgress !== undefined) own.push(this.inProgress);
+    const { unobservable } = this.gaps;
     return [
       ...own.map((node) => ({ node, names: [labelOf(node, within)] })),
       ...below,
-      ...(this.unobservable.length > 0
-        ? [{ node: trigger?.name ?? '', names: this.unobservable }]
-        : []),
+      ...(unobservable.length > 0 ? [{ node: trigger?.name ?? '', names: unobservable }] : []),
     ];
-  }
-
-  /**
-   * Before the execution is suspended, records the nodes that could make unmetered AI requests after it resumes. This
-   * must be done in advance, because monitoring restarts only when one of this package's nodes runs again.
-   */
-  private async suspending(): Promise<void> {
-    const { workflow, record, findings, trigger } = this.watched;
-    const pending = pendingNodes(record);
-    const isOwnWait = workflow.nodes.some((node) => node.name === pending.waiting && isOwn(node));
-    if (!trigger || isOwnWait) return;
-    const plan = planOf(this.context);
-    const ahead = reachableNodes(workflow, pending, true);
-    const paid = ahead.filter(isPaid).map(({ name }) => name);
-    findings.ahead = paid.map((name) => labelOf(name));
-    if (this.hasBudget && paid.length > 0) {
-      // Attach the warning about unmetered nodes to the trigger. On the node that suspends the execution it would be
-      // lost, because n8n discards that node's current run.
-      warn(record, trigger.name, paid, remedyFor('after_wait', plan, trigger));
-    }
-    // Normally the queue consumer finds the unmetered nodes afterwards, in the saved execution. That is impossible if
-    // n8n does not save the execution or the task has already ended. In those cases, report every node that could make
-    // an AI request.
-    const { successes, errors } = deletedExecutions(this.context);
-    if (!successes && !errors && !this.hasEndedTask) return;
-    const saved = new SavedCalls(plan !== undefined);
-    const names = await saved.couldRun(ahead);
-    for (const [caller, { unread }] of Object.entries(findings.calls)) {
-      for (const call of unread) names.push(...(await saved.ofCall(call, labelOf(caller))));
-    }
-    if (this.hasEndedTask && !findings.batch) return void this.unobservable.push(...names);
-    if (names.length === 0) return;
-    const added = [...new Set(names)].slice(0, MAX_UNMETERED);
-    const change = { added, removed: [], workflow: findings.workflow, timeZone: findings.timeZone };
-    this.write((redis, tasks) =>
-      Promise.all(tasks.map((task) => expectUnmetered(redis, task, change))),
-    );
-  }
-
-  private read(operation: () => Promise<unknown>): void {
-    this.reads = this.reads.then(operation).catch(() => undefined);
   }
 
   private write(operation: (redis: WithRedis, tasks: LiveToken[]) => Promise<unknown>): void {

@@ -1,6 +1,7 @@
 import type { INode } from 'n8n-workflow';
 
-import { isPaid, reachableNodes } from '../../../../../nodes/executions/unmetered/paidNodes';
+import { reachableNodes } from '../../../../../nodes/executions/meteringGaps/reachableNodes';
+import { isPaid } from '../../../../../nodes/executions/unmetered/paidNodes';
 import { draft, inTurn, type Link } from '../../../../support/workflowNodes';
 
 const AI = '@n8n/n8n-nodes-langchain.';
