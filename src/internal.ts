@@ -177,6 +177,7 @@ export {
   usageOfBody,
 } from './metering/apiResponses';
 export {
+  BUDGET_EXHAUSTED,
   BUDGET_FIELDS,
   BUDGET_LABELS,
   type BudgetField,

@@ -4,6 +4,7 @@ import { type Fields, fieldsIn, readDollars, textIn, ValidationError } from '../
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { traceOfDelivery } from '../executions/origin';
+import { checkExecutionEvents } from '../internals/checks';
 import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
 import { priceKeyOf } from '../metering/executionMeter';
 import { priceFields, pricesField } from '../metering/priceFields';
@@ -93,14 +94,16 @@ export function readMeteringPlan(
 ): MeteringPlan | undefined {
   const read = (name: string, otherwise: unknown): unknown =>
     context.getNodeParameter(name, 0, otherwise);
-  const { metersRequests, passesRefusalOn } = behaviourOf(context.getNode());
+  const { metersRequests, metersWholeTask, passesRefusalOn } = behaviourOf(context.getNode());
   if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
-  const { name: trigger } = context.getNode();
+  const { name: trigger, type, typeVersion, credentials = {} } = context.getNode();
   const options = fieldsIn(read('options.llmRequests.values', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);
   return {
     trigger,
+    ...(metersWholeTask &&
+      checkExecutionEvents(context) && { source: { type, typeVersion, credentials } }),
     tasks: items.map(({ json }, index) => {
       const budget = readOwnBudget(context, index);
       return {

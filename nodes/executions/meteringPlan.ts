@@ -1,3 +1,5 @@
+import type { INode } from 'n8n-workflow';
+
 import type { BudgetSettings, OwnPrices } from '../../src/internal';
 import { flowContextOf } from '../internals/executionRecord';
 
@@ -8,6 +10,11 @@ import { flowContextOf } from '../internals/executionRecord';
 export interface MeteringPlan {
   /** Name of the trigger node. */
   readonly trigger: string;
+  /**
+   * What it takes to read the trigger's credential again: its ID, never its data. Set if metering follows the task into
+   * all of its executions. Otherwise metering has gaps: see `meteringGaps`.
+   */
+  readonly source?: Pick<INode, 'type' | 'typeVersion' | 'credentials'> | undefined;
   readonly tasks: readonly PlannedTask[];
   /** The time zone in which daily and monthly budgets reset. */
   readonly timeZone: string;
@@ -46,6 +53,12 @@ export const METERING_PLAN = 'agentSwarmMetering';
  */
 export const planOf = (context: object): MeteringPlan | undefined =>
   flowContextOf(context)?.[METERING_PLAN] as MeteringPlan | undefined;
+
+/** Returns the plan in a flow context if metering follows its task. */
+export function followingPlanIn(flow: Readonly<Record<string, unknown>>): MeteringPlan | undefined {
+  const plan = flow[METERING_PLAN] as MeteringPlan | undefined;
+  return plan?.source && plan;
+}
 
 export function storePlan(context: object, plan: MeteringPlan): void {
   const flow = flowContextOf(context);

@@ -22,6 +22,11 @@ export const INTERNALS = {
     effect:
       'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process, and a rejected result does not fail its task. The budget and rate limits of the trigger do not apply.',
   },
+  execution_events: {
+    problem: 'the start of an execution is not announced, or the signing secret is missing',
+    effect:
+      'In a sub-workflow and after a Wait node, LLM requests bypass the budget and rate limits until a node of this package has run.',
+  },
   execution_end: {
     problem: 'hooks.handlers or the stack of an execution is missing',
     effect:

@@ -11,6 +11,7 @@ import { additionalData, undeclared } from './context';
 import { isEngine2 } from './engine';
 import { n8nVersion } from './environment';
 import { canFollowExecution, retriedExecution } from './execution';
+import { hasExecutionEvents, hearsExecutions, signingSecretOf } from './lifecycle';
 import { CANCELLATION } from './n8nTexts';
 import { reportMissing, type ReportContext } from './report';
 
@@ -56,6 +57,14 @@ export function checkExecutionStart(context: IExecuteFunctions): void {
     }),
   });
   if (data.hooks && !data.hooks.workflowData) reportMissing(context, 'execution_timeout');
+}
+
+/** Returns whether metering can follow a task into other executions. An n8n that is too old for that is not reported. */
+export function checkExecutionEvents(context: IExecuteFunctions): boolean {
+  if (!hasExecutionEvents()) return false;
+  const isPresent = hearsExecutions(context) && signingSecretOf(context) !== undefined;
+  report(context, { execution_events: isPresent });
+  return isPresent;
 }
 
 const predatesResumeToken = (): boolean => /^2\.(\d|1[0-3])\./.test(n8nVersion() ?? '');

@@ -28,6 +28,7 @@ interface Undeclared {
   readonly executeData?: Partial<IExecuteData>;
   /** For a sub-node, the node that it is attached to. */
   readonly parentNode?: INode;
+  readonly instanceSettings?: { readonly hmacSignatureSecret?: string };
 }
 
 interface AdditionalData {
@@ -37,7 +38,10 @@ interface AdditionalData {
     /** The snapshot of the workflow that this execution runs. */
     readonly workflowData?: IWorkflowBase;
     /** The registered handlers of each hook, in the order in which n8n calls them. */
-    readonly handlers?: { readonly workflowExecuteAfter?: ((run: IRun) => unknown)[] };
+    readonly handlers?: {
+      readonly workflowExecuteAfter?: ((run: IRun) => unknown)[];
+      readonly workflowExecuteResume?: unknown[];
+    };
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;

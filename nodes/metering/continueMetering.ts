@@ -5,6 +5,7 @@ import { isStartedByTask } from '../executions/deliveryFinder';
 import { METERING_PLAN, type MeteringPlan, planOf } from '../executions/meteringPlan';
 import { executionKey, isTest } from '../internals/execution';
 import { callersOf } from '../internals/executionRecord';
+import { reportMissing } from '../internals/report';
 import { ExecutionMeter } from './executionMeter';
 import { meterOf, runningMeter, startMetering } from './meterExecution';
 
@@ -16,7 +17,7 @@ const searches = new WeakMap<object, Promise<void>>();
 
 /**
  * Continues metering in a sub-workflow, or in a resumed or manually retried execution, if the trigger metered the
- * original execution. Never rejects.
+ * original execution. This ends a gap (see `meteringGaps`). Never rejects.
  *
  * @param readRedis reads the calling node's Redis settings; resolves to undefined if it has no credential
  */
@@ -42,10 +43,14 @@ async function findMeter(
   context: IExecuteFunctions,
   readRedis: () => Promise<RedisSettings | undefined>,
 ): Promise<ExecutionMeter | 'no credential' | undefined> {
-  const found = planOf(context) ?? (await ofCallers(context));
+  const own = planOf(context);
+  // `adoptExecution` should have started metering already.
+  if (own?.source) reportMissing(context, 'execution_events');
+  const found = own ?? (await ofCallers(context));
   if (!found || found instanceof ExecutionMeter) return found;
   const redis = await readRedis();
-  return redis ? new ExecutionMeter(found, redis) : 'no credential';
+  // The saved plan is unverified, so it must not be signed for the credential that it names.
+  return redis ? new ExecutionMeter({ ...found, source: undefined }, redis) : 'no credential';
 }
 
 /**

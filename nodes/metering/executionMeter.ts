@@ -10,6 +10,7 @@ import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';
 import { RequestHints } from './hints';
 import { NodeMeter } from './nodeMeter';
+import { digestOf } from './planSignature';
 import { DEFAULTS } from './settings';
 import { type CallTasks, type MeteredContext, tasksOfCall } from './tasksOfCall';
 import { warningView } from './unpricedWarning';
@@ -21,6 +22,8 @@ export const priceKeyOf = (model: string): string =>
 /** Applies Agent Swarm Trigger's metering settings to the nodes of an execution and its sub-workflows. */
 export class ExecutionMeter {
   readonly hints: RequestHints;
+  /** The digest of the plan before any node could change it. */
+  readonly digest: string;
   private readonly tasks: readonly (PlannedTask & { readonly token: LiveToken })[];
 
   constructor(
@@ -28,6 +31,7 @@ export class ExecutionMeter {
     readonly redis: RedisSettings,
   ) {
     this.hints = new RequestHints(plan);
+    this.digest = digestOf(plan);
     this.tasks = plan.tasks.flatMap((task) => {
       const token = liveTokenOf(task.delivery);
       return token ? [{ ...task, token }] : [];

@@ -6,18 +6,21 @@ import { afterExecution, canFollowExecution, executionKey } from '../internals/e
 import { replaceNodeTypes } from '../internals/nodeTypes';
 import { reportMissing } from '../internals/report';
 import type { Adapter } from './adapter';
+import { callerMeters } from './callerMeters';
 import { chatModelAdapter, modelSelectorAdapter } from './chatModels/adapter';
 import { outputParserAdapter } from './chatModels/outputParsers';
 import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
 import { httpAdapter } from './http/adapter';
+import { signPlan } from './planSignature';
 import { recordResponder } from './responders';
 import type { MeteredContext } from './tasksOfCall';
 
 /*
  * Agent Swarm Trigger meters an execution by wrapping the execution's node types in metering adapters. In a
- * sub-workflow, and after a Wait node, n8n uses the unwrapped types again and does not call the trigger. In those
- * cases, the first node of this package to run wraps the types again (`continueMetering`).
+ * sub-workflow, and after a Wait node, n8n uses the unwrapped types again and does not call the trigger. There,
+ * `adoptExecution` wraps the types again. With an older trigger or n8n, the first node of this package does
+ * (`continueMetering`).
  */
 
 const ADAPTERS: readonly Adapter[] = [
@@ -52,6 +55,10 @@ export function startMetering(context: IExecuteFunctions, meter: ExecutionMeter)
   if (!key || !canFollowExecution(context)) return;
   const id = context.getExecutionId();
   storePlan(context, meter.plan);
+  if (meter.plan.source) {
+    signPlan(context, meter.digest);
+    callerMeters.set(context.getExecutionContext() ?? {}, meter);
+  }
   if (context.getMode() !== 'integrated') meter.hints.showTotalIn(context);
   meters.set(key, meter);
   running.set(id, meter);

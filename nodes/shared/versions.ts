@@ -138,6 +138,8 @@ const SINCE = {
   selectsSourceQueue: 4,
   /** Replay counts and warns of the updates that a newer one has superseded. */
   warnsOfSuperseded: 4,
+  /** Metering continues in sub-workflows and after Wait nodes, even without a node of this package there. */
+  metersWholeTask: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

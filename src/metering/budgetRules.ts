@@ -141,6 +141,9 @@ export class BudgetRefusal extends Error {
   }
 }
 
+/** How the message of `usedUp` begins. */
+export const BUDGET_EXHAUSTED = 'The budget for this request is exhausted';
+
 /** Tasks deferred until the next day resume at a random time within this many ms after midnight. */
 const JITTER_MS = 10 * 60_000;
 
@@ -159,7 +162,7 @@ export function usedUp(
 ): BudgetRefusal {
   const dollars = (amount: number) => formatDollars(amount / DOLLAR);
   const next = cost === undefined ? '' : `, and the request may cost ${dollars(cost)}`;
-  const message = `The budget for this request is exhausted: ${label} is ${dollars(limit)}, ${dollars(spent)} has been spent${next}`;
+  const message = `${BUDGET_EXHAUSTED}: ${label} is ${dollars(limit)}, ${dollars(spent)} has been spent${next}`;
   // Waiting is pointless for task and swarm budgets, which never reset, and for a request that alone exceeds the limit.
   const resets = !task && !swarm && (cost ?? 1) <= limit;
   const reset = `${isMonthly ? 'the next month begins' : '00:00'} (${timeZone})`;

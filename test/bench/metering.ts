@@ -7,8 +7,9 @@
  *
  * - shapes: each kind of workflow ("shape") runs a plain task, a retried task, and a task with too small a budget
  * - beside_limited_model: the same checks for workflows with Rate-Limited Chat Model
- * - unmetered_shapes: workflows with requests that `usage` must list as unmetered. In both sub-workflows and resumed
- *   executions, metering starts only once a node of this package has run
+ * - unmetered_shapes: workflows with requests that `usage` must list as unmetered. A version 3 trigger meters
+ *   sub-workflows and resumed executions only once a node of this package has run
+ * - bystanders: a Webhook calls a sub-workflow while a task with too small a budget is running it
  * - not_available: shapes that cannot run because this n8n version lacks one of their nodes
  * - cpu: the CPU time that metering adds to an agent execution, in regular mode
  * - rate_limit: a "Message a Model" node works through a backlog while the provider limits requests, in regular mode
@@ -28,10 +29,19 @@
  * - `--rpm 150`: the provider's limit in the rate_limit measurement, in requests per minute
  * - `--json`: print only the result
  */
+import { isDeepStrictEqual } from 'node:util';
+
 import { n8nVersion } from '../support/programs';
 import { runMain } from '../support/runMain';
-import { BESIDE_LIMITED_MODEL, METERED, SHAPE_WITNESS, UNMETERED } from '../support/shapes';
+import {
+  BESIDE_LIMITED_MODEL,
+  METERED,
+  SHAPE_WITNESS,
+  startStage,
+  UNMETERED,
+} from '../support/shapes';
 import type { Shape } from '../support/shapes';
+import { runBystander, UNAFFECTED } from '../support/shapes/bystander';
 import { startSwarmWorld, type OwnSwarmWorld } from '../support/swarmWorld';
 import { BASELINES, measureCpu } from './metering/cpu';
 import { measureRateLimit } from './metering/rateLimit';
@@ -79,23 +89,29 @@ async function measureAllShapes(modes: readonly Mode[], names: readonly string[]
   const empty = <Result>(): Results<Result> => ({ measured: [], notAvailable: [], broken: [] });
   const [metered, beside] = [empty<MeteredResult>(), empty<MeteredResult>()];
   const unmetered = empty<UnmeteredResult>();
+  const bystanders = empty<{ misses: string[] }>();
   for (const mode of modes) {
     await inWorld(mode, async (world) => {
       const place = { world, mode, say };
       await measureShapes(place, pick(METERED), measureMetered, metered);
       await measureShapes(place, pick(BESIDE_LIMITED_MODEL), measureMetered, beside);
       await measureShapes(place, pick(UNMETERED), measureUnmetered, unmetered);
+      const stage = await startStage(world, 'bystander');
+      const found = await runBystander(stage).finally(() => stage.provider.stop());
+      const misses = isDeepStrictEqual(found, UNAFFECTED) ? [] : [JSON.stringify(found)];
+      bystanders.measured.push({ name: stage.name, mode, ...found, misses });
     });
   }
   const total = (side: 'answered' | 'counted') =>
     metered.measured.reduce((sum, { requests }) => sum + requests[side], 0);
-  const groups = [metered, beside, unmetered];
+  const groups = [metered, beside, unmetered, bystanders];
   return {
     counted_vs_answered: total('counted') / total('answered'),
     requests: { answered: total('answered'), counted: total('counted') },
     shapes: metered.measured,
     beside_limited_model: beside.measured,
     unmetered_shapes: unmetered.measured,
+    bystanders: bystanders.measured,
     not_available: groups.flatMap(({ notAvailable }) => notAvailable),
     misses: groups
       .flatMap(({ measured, broken }) => [...measured, ...broken])

@@ -137,9 +137,10 @@ export function testMeteringInBothModes(mode: SharedMode): void {
     });
   });
 
-  test("after a Wait node, metering resumes at this package's next node, and the task lists the nodes that ran unmetered", async () => {
+  test("with a version 3 trigger, after a Wait node, metering resumes at this package's next node, and the task lists the nodes that ran unmetered", async () => {
     const unmetered = combine(UNMETERED.plainSubWorkflow, UNMETERED.plainAfterWait);
     const flow = await published('resumed', {
+      version: 3,
       requests: unmetered.requests + FEW_KINDS.requests,
       async build(made) {
         await unmetered.build(made);

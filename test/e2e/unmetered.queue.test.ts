@@ -7,7 +7,8 @@ import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorl
 
 /*
  * An unmetered node is a paid node whose requests the package cannot observe. These tests check that a task lists such
- * nodes in `usage.unmetered_nodes`, and that the execution warns that its budget does not cover them.
+ * nodes in `usage.unmetered_nodes`, and that the execution warns that its budget does not cover them. They use
+ * a version 3 trigger, whose metering has gaps.
  */
 
 let world: AgentWorld;
@@ -91,7 +92,7 @@ async function sendTo(
   more: More & { version?: number } = {},
 ) {
   const trigger = world.node.trigger(queue, { maxAttempts: 1, ...form });
-  const typeVersion = more.version ?? trigger.typeVersion;
+  const typeVersion = more.version ?? 3;
   const workflowId = await published(queue, [atVersion(trigger, typeVersion), ...path], more);
   await world.plain.publish(queue, { task_id: 'a', intent: 'work' });
   return {

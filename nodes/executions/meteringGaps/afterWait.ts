@@ -4,6 +4,7 @@ import type { UnmeteredChange } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import { flowIn, graphOf } from '../../internals/nodeRuns';
 import { readExecution } from '../../internals/subExecutions';
+import { followingPlanIn } from '../meteringPlan';
 import { ALL, changesTo, FINDINGS, type Findings, namesBelow } from '../unmetered/findings';
 import { labelOf, paidNodesOf, unmeteredIn } from '../unmetered/paidRuns';
 import { readUnobserved } from './savedCalls';
@@ -23,7 +24,7 @@ export async function readUnmeteredAfterWait(
   // Prefer the workflow saved with the execution, because the current workflow may have been edited during the wait.
   const workflow = (await readExecution(execution))?.workflow ?? graphOf(context);
   const nodes = paidNodesOf(workflow);
-  await readUnobserved(findings, record, nodes);
+  if (!followingPlanIn(flowIn(record))) await readUnobserved(findings, record, nodes);
   const found = [
     ...unmeteredIn(record, nodes).map((node) => ({ node, names: [labelOf(node)] })),
     ...Object.keys(findings.calls).map((node) => ({

@@ -24,6 +24,8 @@ import { readUnobserved, SavedCalls } from './savedCalls';
  * A gap is a part of a task in which no code of this package runs: after a Wait node, and in a sub-workflow that is
  * suspended or that nobody waits for. This folder finds the paid nodes of gaps in n8n's saved executions, or else lists
  * those that could run there.
+ *
+ * Only triggers before version 4, triggers without metering, and n8n before 2.30 leave gaps.
  */
 
 type Context = IExecuteFunctions | ISupplyDataFunctions;

@@ -55,7 +55,8 @@ export function remedyFor(
   if (place === 'unknown_host') {
     return `Its host is not a known provider. Set Authentication to Predefined Credential Type, and select a provider's credential, such as an OpenAI credential with this server's key, or ${REPORT}.`;
   }
-  if (place === 'observed') return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;
+  if (place === 'observed' || plan.source)
+    return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;
   const where =
     place === 'after_wait' ? 'right after the node that waits' : 'first in the sub-workflow';
   return `Put an Agent Swarm node, such as Task: Report Progress, ${where}, or ${REPORT}.`;

@@ -16,7 +16,7 @@ import {
   firstCallerOf,
   flowContextOf,
 } from '../../internals/executionRecord';
-import { graphOf, recordOf, runsIn } from '../../internals/nodeRuns';
+import { flowIn, graphOf, recordOf, runsIn } from '../../internals/nodeRuns';
 import { reportMissing } from '../../internals/report';
 import {
   type ObservedExecution,
@@ -32,7 +32,7 @@ import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
 import { hasCalledUnknownHost } from '../meteredRuns';
 import { GapWatch, type WatchedExecution } from '../meteringGaps/gapWatch';
-import { planOf } from '../meteringPlan';
+import { followingPlanIn, planOf } from '../meteringPlan';
 import {
   addNames,
   ALL,
@@ -185,7 +185,8 @@ class Watch {
    * n8n keeps no record of its run if the execution is stopped or crashes.
    */
   private inProgress: string | undefined;
-  private readonly gaps: GapWatch;
+  /** Undefined if metering follows the task. */
+  private readonly gaps: GapWatch | undefined;
   private hasBudget: boolean;
   private readRedis: (() => Promise<RedisSettings>) | undefined;
   private tasks: Promise<LiveToken[]> | undefined;
@@ -201,10 +202,12 @@ class Watch {
     const recorded = Object.values(findings.recorded).flat();
     this.ranBefore = unmeteredIn(record, nodes).filter((name) => !recorded.includes(name));
     if (recorded.length > 0) this.warned = watchedIn(nodes);
-    this.gaps = new GapWatch(context, watched, {
-      hasBudget: () => this.hasBudget,
-      write: (operation) => this.write(operation),
-    });
+    if (!planOf(context)?.source) {
+      this.gaps = new GapWatch(context, watched, {
+        hasBudget: () => this.hasBudget,
+        write: (operation) => this.write(operation),
+      });
+    }
     this.observesCalls = observeSubExecutions(context, {
       started: (call, execution) => this.started(call, execution),
       returned: (call) => this.returned(call),
@@ -224,7 +227,7 @@ class Watch {
     const key = executionKey(context) ?? {};
     if (!this.joined.has(key)) this.follow(context);
     this.joined.add(key);
-    this.gaps.joined(context);
+    this.gaps?.joined(context);
     await this.update(true);
   }
 
@@ -233,7 +236,7 @@ class Watch {
     const isWatched = recordOf(context) === record;
     afterNode(context, async (node) => {
       if (isWatched) this.ran(node);
-      if (isWatched) this.gaps.ran();
+      if (isWatched) this.gaps?.ran();
       await this.update(false);
     });
     beforeExecutionEnd(context, async () => {
@@ -267,11 +270,13 @@ class Watch {
     // If the sub-workflow's execution was not found, n8n's internals may have changed. Do not report that for a failed
     // call, whose sub-workflow may never have started.
     if (!execution && !call.hasFailed) reportMissing(this.context, 'sub_executions');
-    if (!execution || isDetached) return this.gaps.lostSightOf(call, run, []);
+    if (!execution || isDetached) return this.gaps?.lostSightOf(call, run, []);
     const names = this.namesIn(call);
     this.running.delete(call);
     watches.delete(execution.record);
-    if (execution.record.waitTill) this.gaps.lostSightOf(call, run, names);
+    if (!this.gaps && !call.hasFailed && !followingPlanIn(flowIn(execution.record)))
+      reportMissing(this.context, 'execution_events');
+    if (this.gaps && execution.record.waitTill) this.gaps.lostSightOf(call, run, names);
     else addNames(calls, names, run);
   }
 
@@ -280,7 +285,7 @@ class Watch {
     if (node === this.inProgress) this.inProgress = undefined;
     if (!nodes.callers.some(({ name }) => name === node)) return;
     if (this.observesCalls) callsOf(findings, node).runs = runsIn(record, node).length;
-    else this.gaps.readCalls();
+    else this.gaps?.readCalls();
   }
 
   private namesIn(call: SubExecution): string[] {
@@ -294,7 +299,7 @@ class Watch {
    * @param mayEndTask whether the task may end next, in which case pending writes from earlier updates are awaited too
    */
   private async update(mayEndTask: boolean): Promise<void> {
-    await this.gaps.reads;
+    await this.gaps?.reads;
     try {
       const found = this.compare();
       const changes =
@@ -359,7 +364,7 @@ class Watch {
     }
     const within = start === 'sub_workflow' ? workflow : undefined;
     if (this.inProgress !== undefined) own.push(this.inProgress);
-    const { unobservable } = this.gaps;
+    const unobservable = this.gaps?.unobservable ?? [];
     return [
       ...own.map((node) => ({ node, names: [labelOf(node, within)] })),
       ...below,

@@ -6,7 +6,8 @@ import { draft, nodesOf, publish, type Link, type NodeDraft } from '../workflowN
 import { availableVersion } from './availableVersion';
 import type { MockModels } from './mockModels';
 
-export type CredentialType = 'openAiApi' | 'anthropicApi' | 'googlePalmApi' | 'openRouterApi';
+export type CredentialType =
+  'openAiApi' | 'anthropicApi' | 'googlePalmApi' | 'openRouterApi' | 'telegramApi';
 
 /**
  * A node definition. `credential` names a credential type: when the workflow is published, the node gets a credential
@@ -87,10 +88,10 @@ export class Flow {
   }
 
   /** Builds and publishes a sub-workflow, and returns its ID. */
-  async subWorkflow(build: (flow: Flow) => void): Promise<string> {
+  async subWorkflow(build: (flow: Flow) => unknown): Promise<string> {
     const flow = new Flow(this.stage, 'Add two and two.');
     flow.append(flow.node.called());
-    build(flow);
+    await build(flow);
     return await flow.publish();
   }
 

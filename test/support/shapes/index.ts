@@ -9,4 +9,4 @@ export {
   type PublishedShape,
   type TaskRun,
 } from './publishedShape';
-export { BESIDE_LIMITED_MODEL, combine, METERED, UNMETERED, type Shape } from './shapes';
+export { BESIDE_LIMITED_MODEL, combine, FOLLOWED, METERED, UNMETERED, type Shape } from './shapes';

@@ -1,6 +1,7 @@
 import { getTask, queueIdOfQueue, withRedis } from '../../../src';
 import type { TaskReport } from '../../../src/tasks/getTask';
 import type { CredentialReference } from '../n8nRecords';
+import { atVersion } from '../nodeParameters';
 import { startProvider, type Call, type Provider, type ProviderOptions } from '../provider';
 import type { SwarmWorld } from '../swarmWorld';
 import { until } from '../until';
@@ -11,6 +12,7 @@ import type { Shape } from './shapes';
 import { resumeKey } from './steps';
 
 const PATIENCE_MS = 180_000;
+const BROWSER = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0';
 const FAILS_ONCE = 'fails-once';
 
 /**
@@ -35,9 +37,12 @@ export interface TaskOptions {
   readonly budget?: number;
   /** Makes the workflow's last node fail on the first attempt, so that the task is retried. */
   readonly failsOnce?: boolean;
+  /** Runs before the first resume. */
+  readonly whileWaiting?: (() => Promise<unknown>) | undefined;
 }
 
 export interface PublishedShape {
+  readonly workflowId: string;
   readonly provider: Provider;
   /**
    * Runs a task to completion. Run only one task at a time, because LLM requests are attributed to tasks by arrival
@@ -63,6 +68,8 @@ export async function startStage(
     openRouterApi: { url },
     anthropicApi: { url: origin },
     googlePalmApi: { host: origin },
+    // Telegram's path becomes the query, which the witness ignores.
+    telegramApi: { baseUrl: `${world.witness.url}/effects/${resumeKey(name)}?` },
   };
   const created = new Map<CredentialType, Promise<CredentialReference>>();
   const create = async (type: CredentialType): Promise<CredentialReference> => {
@@ -97,29 +104,32 @@ export async function publishShape(
   const flow = new Flow(stage, "={{ $('Trigger').first().json.data.text }}");
   await shape.build(flow);
   flow.append(flow.node.effect(`${queue}-{{ $('Trigger').first().json.task_id }}`, '{}'));
-  const workflowId = await flow.publish(
-    flow.node.trigger(queue, {
-      // Allow three attempts, although only two are used. A task's last allowed attempt bypasses the response cache,
-      // and the retry must use the cache.
-      initialBackoffSeconds: 0.2,
-      maxAttempts: 3,
-      budget: { maxCostPerTask: '={{ $json.data.budget }}' },
-      prices: { models: models.prices },
-      ...parameters,
-    }),
-  );
+  const trigger = flow.node.trigger(queue, {
+    // Allow three attempts, although only two are used. A task's last allowed attempt bypasses the response cache,
+    // and the retry must use the cache.
+    initialBackoffSeconds: 0.2,
+    maxAttempts: 3,
+    budget: { maxCostPerTask: '={{ $json.data.budget }}' },
+    prices: { models: models.prices },
+    ...parameters,
+  });
+  const workflowId = await flow.publish(atVersion(trigger, shape.version ?? trigger.typeVersion));
   let tasks = 0;
   return {
+    workflowId,
     provider,
-    async run({ budget = null, failsOnce = false } = {}) {
+    async run({ budget = null, failsOnce = false, whileWaiting } = {}) {
       const key = `task-${(tasks += 1)}${failsOnce ? `-${FAILS_ONCE}` : ''}`;
       const first = provider.calls.length;
       const data = { text: 'The invoice for March is late.', budget };
       await world.plain.publish(queue, { task_id: key, intent: 'read', data });
-      await endOfTask(world, queue, key);
+      await endOfTask(world, queue, key, whileWaiting);
       // Also wait for the execution, which can keep running and sending requests after its task is dead-lettered.
-      const running = () => world.n8n.api.executions({ workflowId, status: 'running' });
-      await until(`The executions of ${queue}`, async () => (await running()).length === 0);
+      const hasEnded = ({ status }: { status: string }) =>
+        !['new', 'running', 'waiting'].includes(status);
+      await until(`The executions of ${queue}`, async () =>
+        (await world.n8n.api.executions({ workflowId })).every(hasEnded),
+      );
       return {
         task: await readTask(world, queue, key),
         calls: provider.calls.slice(first),
@@ -136,14 +146,23 @@ export function readTask({ redis }: SwarmWorld, queue: string, key: string): Pro
 }
 
 /** Waits until the task is done or dead-lettered, resuming its execution whenever it is suspended. */
-async function endOfTask(world: SwarmWorld, queue: string, key: string): Promise<void> {
+async function endOfTask(
+  world: SwarmWorld,
+  queue: string,
+  key: string,
+  whileWaiting: TaskOptions['whileWaiting'],
+): Promise<void> {
   const resumed = new Set<string>();
   const hasEnded = async () => {
     const { state } = await readTask(world, queue, key);
     const sent = world.witness.bodies(resumeKey(queue)).at(-1);
     if (state === 'waiting' && sent && !resumed.has(sent)) {
+      await whileWaiting?.();
+      whileWaiting = undefined;
       // n8n rejects the resume request until it has saved the execution, so try again on the next poll if it fails.
-      const { ok } = await fetch((JSON.parse(sent) as { url: string }).url);
+      const [url = ''] = /http[^"]*webhook-waiting[^"]*/.exec(sent) ?? [];
+      // n8n ignores an approval that seems to come from a bot.
+      const { ok } = await fetch(url, { headers: { 'user-agent': BROWSER } });
       if (ok) resumed.add(sent);
     }
     return state === 'done' || state === 'dead_lettered';

@@ -1,8 +1,10 @@
 import { ai, core, type Flow } from './flow';
 import {
   agent,
+  approval,
   bareAgent,
   calculator,
+  call,
   chain,
   chatModel,
   firstItem,
@@ -10,8 +12,10 @@ import {
   httpRequest,
   insertDocuments,
   limitedModel,
+  longWait,
   memory,
   messageModel,
+  type ModelOptions,
   packageNode,
   prompt,
   rateLimit,
@@ -20,7 +24,6 @@ import {
   setItem,
   speakAndTranscribe,
   suspend,
-  type ModelOptions,
 } from './steps';
 
 /** A test case for LLM metering: a typical AI workflow, and the request counts expected for it. */
@@ -45,6 +48,8 @@ export interface Shape {
   readonly withinBudget?: number;
   /** The nodes that the task's `usage` must list as unmetered. */
   readonly unmetered?: readonly string[];
+  /** The version of the trigger. Default: the newest. */
+  readonly version?: number;
 }
 
 const shape = (requests: number, build: Shape['build'], more: Partial<Shape> = {}): Shape => ({
@@ -92,9 +97,9 @@ function summarise(flow: Flow, summarizationMethod: 'stuff' | 'refine'): void {
   chatModel(flow, flow.append(ai('Summary', 'chainSummarization', 2.1, { options })));
 }
 
-async function subWorkflowTool(flow: Flow, build: (inner: Flow) => void): Promise<void> {
-  const root = bareAgent(flow);
-  chatModel(flow, root);
+async function subWorkflowTool(flow: Flow, build: Shape['build'], version?: number): Promise<void> {
+  const root = bareAgent(flow, version);
+  chatModel(flow, root, version ? COMPLETIONS : {});
   flow.attach(flow.node.callTool(await flow.subWorkflow(build)), root, 'ai_tool');
 }
 
@@ -291,6 +296,48 @@ const CONTINUED = {
   }),
 };
 
+const CONTINUES = { onError: 'continueRegularOutput' } as const;
+const twoRequests = (flow: Flow) => [chain(flow), messageModel(flow)];
+
+/** Requests in other executions of the task, without a node of this package. They need n8n 2.30. */
+export const FOLLOWED = {
+  nestedSubWorkflows: shape(3, (flow) =>
+    call(
+      flow,
+      async (outer) => [chain(outer), await call(outer, twoRequests, CONTINUES)],
+      CONTINUES,
+    ),
+  ),
+  workflowTool: shape(4, (flow) => subWorkflowTool(flow, twoRequests), { withinBudget: 2 }),
+  workflowTool2: shape(4, (flow) => subWorkflowTool(flow, twoRequests, 2.2), { withinBudget: 2 }),
+  nestedWorkflowTools: shape(
+    5,
+    (flow) => subWorkflowTool(flow, (outer) => subWorkflowTool(outer, chain)),
+    { withinBudget: 2 },
+  ),
+  twoWaits: shape(3, (flow) => [
+    chain(flow),
+    suspend(flow),
+    httpRequest(flow),
+    approval(flow),
+    chain(flow),
+  ]),
+  longWait: shape(2, (flow) => [longWait(flow), twoRequests(flow)]),
+  approval: shape(2, (flow) => [chain(flow), approval(flow), messageModel(flow)]),
+  waitInSubWorkflow: shape(2, (flow) =>
+    call(flow, (inner) => [suspend(inner), twoRequests(inner)], CONTINUES),
+  ),
+  subWorkflowAfterApproval: shape(2, async (flow) => [
+    approval(flow),
+    await call(flow, twoRequests),
+  ]),
+  approvalInTool: shape(
+    3,
+    (flow) => subWorkflowTool(flow, (inner) => [approval(inner), chain(inner)]),
+    { withinBudget: 1 },
+  ),
+};
+
 const { messageOpenAi, messageOpenAi1, messageAnthropic, messageGemini, imageAndText } =
   VENDOR_NODES;
 const vendors = combine(
@@ -331,6 +378,7 @@ export const METERED = {
   ...VENDOR_NODES,
   ...HTTP_REQUESTS,
   ...CONTINUED,
+  ...FOLLOWED,
   ...MIXED,
 };
 
@@ -351,8 +399,8 @@ export const BESIDE_LIMITED_MODEL = {
 };
 
 /**
- * Test workflows in which some LLM requests are not metered. In a sub-workflow or a resumed execution, metering starts
- * only once a node of this package has run.
+ * Test workflows in which some LLM requests are not metered. A version 3 trigger meters a sub-workflow or a resumed
+ * execution only once a node of this package has run there.
  */
 export const UNMETERED = {
   plainSubWorkflow: shape(
@@ -361,12 +409,12 @@ export const UNMETERED = {
       const id = await flow.subWorkflow((inner) => chain(inner, { name: 'Inner Model' }));
       flow.append(flow.node.call(id));
     },
-    { unmetered: ['Sub-workflow / Inner Model'] },
+    { version: 3, unmetered: ['Sub-workflow / Inner Model'] },
   ),
   plainSubWorkflowTool: shape(
     3,
     (flow) => subWorkflowTool(flow, (inner) => chain(inner, { name: 'Tool Model' })),
-    { unmetered: ['Sub-workflow / Tool Model'] },
+    { version: 3, unmetered: ['Sub-workflow / Tool Model'] },
   ),
   plainAfterWait: shape(
     2,
@@ -375,6 +423,6 @@ export const UNMETERED = {
       suspend(flow);
       messageModel(flow, 'openAi1', { name: 'Resumed Message' });
     },
-    { unmetered: ['Resumed Message'] },
+    { version: 3, unmetered: ['Resumed Message'] },
   ),
 };

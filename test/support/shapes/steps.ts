@@ -202,7 +202,7 @@ export function rateLimit(flow: Flow, operation: string, parameters: object): st
 }
 
 /**
- * Appends a read-only Agent Swarm node. Any node of this package starts metering in a sub-workflow or resumed
+ * Appends a read-only Agent Swarm node. With a version 3 trigger, it starts metering in a sub-workflow or resumed
  * execution.
  */
 export function packageNode(flow: Flow): void {
@@ -222,4 +222,20 @@ export function suspend(flow: Flow, before?: (flow: Flow) => void): void {
   flow.append({ ...tell, name: 'Send Resume URL' });
   before?.(flow);
   flow.append(flow.node.wait());
+}
+
+/** Suspends the execution until a person approves in Telegram. The witness takes the place of Telegram's server. */
+export function approval(flow: Flow): void {
+  const parameters = { operation: 'sendAndWait', chatId: '1', message: 'Send it?', options: {} };
+  flow.append({ ...core('Approval', 'telegram', 1.2, parameters), credential: 'telegramApi' });
+}
+
+/** Appends the shortest timed wait for which n8n suspends the execution. */
+export function longWait(flow: Flow): void {
+  flow.append(core('Long Wait', 'wait', 1.1, { amount: 66, unit: 'seconds' }));
+}
+
+/** Appends a call of a new sub-workflow. */
+export async function call(flow: Flow, build: (inner: Flow) => unknown, more: Partial<Part> = {}) {
+  flow.append({ ...flow.node.call(await flow.subWorkflow(build)), ...more });
 }
