@@ -130,6 +130,7 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
       logger.warn(
         `Agent Swarm: executions of queue "${queue}" keep failing: ${error}. The circuit breaker is open, so one task runs at a time until one succeeds.`,
       ),
+    budget_hold: ({ text }) => logger.warn(`Agent Swarm: ${text}`),
     outage_ended: () =>
       logger.info(`Agent Swarm: executions of queue "${queue}" are succeeding again`),
     paused: ({ by }) =>

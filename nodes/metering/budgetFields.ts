@@ -1,4 +1,4 @@
-import type { ISupplyDataFunctions } from 'n8n-workflow';
+import type { INode, ISupplyDataFunctions } from 'n8n-workflow';
 
 import {
   BUDGET_FIELDS,
@@ -21,6 +21,7 @@ import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
 import { withoutExpressions } from '../shared/parameters';
+import { behaviourOf } from '../shared/versions';
 
 const AT_MIDNIGHT = "at midnight in the workflow's time zone (UTC before node version 3)";
 const SHARED = 'Limit for this workflow, or for all workflows with the same Budget Name';
@@ -58,12 +59,17 @@ const limits = {
     {
       choices: {
         dead_letter: ['Dead-Letter the Task', 'You can replay it after raising the limit'],
+        hold: [
+          'Hold the Queue',
+          "Tasks wait until the next day or month, or until you publish a higher limit. A tenant's budget holds only that tenant. Max Cost per Task and per Swarm still dead-letter the task.",
+        ],
         next_day: [
           'Wait Until the Next Day',
           'Retries after each midnight until the budget allows it, without using an attempt. The task is still dead-lettered at Max Cost per Task or per Swarm, if one request exceeds a whole budget, or if it would miss its deadline.',
         ],
       },
       default: 'dead_letter',
+      newDefault: { since: 'holdsAtBudget', value: 'hold' },
     },
   ),
   name: field.text(
@@ -94,6 +100,8 @@ interface Declaration {
   readonly values: Fields;
   /** The name of the node that declares the budget, or undefined if that is the node making the request. */
   readonly node: string | undefined;
+  /** Whether the declaring node's version holds the queue by default. */
+  readonly holdsByDefault?: boolean;
 }
 
 /**
@@ -152,7 +160,7 @@ export function checkFixedBudget(raw: unknown): void {
 function ownDeclaration(context: Context, itemIndex: number): Declaration {
   const read = (options?: { rawExpressions: true }): unknown =>
     context.getNodeParameter('budget', itemIndex, null, options);
-  return declarationOf(read({ rawExpressions: true }), read());
+  return withDefaultOf(context.getNode(), declarationOf(read({ rawExpressions: true }), read()));
 }
 
 function inherit(
@@ -168,10 +176,11 @@ function inherit(
   const others = nodesOfWorkflow(context).filter(
     (node) => isLimiter(node) && node.name !== context.getNode().name,
   );
-  return others.flatMap(({ name: node, parameters }): BudgetSettings[] => {
+  return others.flatMap((other): BudgetSettings[] => {
+    const { name: node, parameters } = other;
     const value =
       values.get(`${payer}\n${node}`) ?? evaluate(context, itemIndex, parameters.budget);
-    const declaration = declarationOf(parameters.budget, value, node);
+    const declaration = withDefaultOf(other, declarationOf(parameters.budget, value, node));
     const fields = missing.filter((each) => declares(declaration, each));
     if (fields.length === 0) return [];
     if (declaresNothing || readName(declaration) === ownName) {
@@ -191,6 +200,11 @@ function declarationOf(raw: unknown, value: unknown, node?: string): Declaration
   const values = fieldsIn(checked(raw, value, labelIn('Budget', node)));
   return { raw: Object.fromEntries(Object.keys(values).map((name) => [name, raw])), values, node };
 }
+
+const withDefaultOf = (node: INode, declaration: Declaration): Declaration => ({
+  ...declaration,
+  holdsByDefault: behaviourOf(node).holdsAtBudget,
+});
 
 const declares = ({ raw }: Declaration, limit: BudgetField): boolean =>
   ![undefined, null, '', '='].includes(raw[PARAMETERS[limit]] as string);
@@ -225,9 +239,17 @@ function readBudget(declaration: Declaration, fields: readonly BudgetField[]): B
   return {
     ...Object.fromEntries(limits),
     name: readName(declaration),
-    ifUsedUp: declaration.values.ifUsedUp === 'next_day' ? 'next_day' : 'dead_letter',
+    ifUsedUp: readIfUsedUp(declaration),
     declaredBy: node,
   };
+}
+
+function readIfUsedUp({ raw, values, holdsByDefault }: Declaration): BudgetSettings['ifUsedUp'] {
+  const { ifUsedUp } = values;
+  if (ifUsedUp === 'dead_letter' || ifUsedUp === 'next_day') return ifUsedUp;
+  if (ifUsedUp !== 'hold' && !holdsByDefault) return 'dead_letter';
+  // If the name is an expression, the next task may spend from another budget, so each task waits on its own.
+  return textIn(raw.name)?.includes('{{') ? 'next_day' : 'hold';
 }
 
 const readName = (declaration: Declaration): string | undefined =>

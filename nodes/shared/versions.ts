@@ -140,6 +140,8 @@ const SINCE = {
   warnsOfSuperseded: 4,
   /** Metering continues in sub-workflows and after Wait nodes, even without a node of this package there. */
   metersWholeTask: 4,
+  /** When Budget Is Exhausted holds the queue by default, instead of dead-lettering each task. */
+  holdsAtBudget: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -26,6 +26,10 @@ const JOBS = {
   topology: 'disconnected',
   /** Follows Pause, Resume and Retry Now, and lists the trigger as active. */
   controls: 'disconnected',
+  /** Follows the holds of spent budgets, and keeps the data of held tasks from expiring. */
+  budgetHolds: 'disconnected',
+  /** Cancels held children at their group's deadline. */
+  heldChildren: 'disconnected',
   /** Registers the queue, and reports that it is consumed. */
   queueHeartbeat: 'disconnected',
   /** Reports which workflow consumes the queue, and warns of others. */
@@ -79,6 +83,8 @@ export const ON_READY: readonly JobName[] = [
   'joins',
   'resumes',
   'releasedRetries',
+  'budgetHolds',
+  'heldChildren',
   'conversations',
 ];
 

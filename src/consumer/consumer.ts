@@ -243,7 +243,8 @@ export class Consumer {
     const lendable = { first: this.lanes, count: this.options.spillLanes ?? DEFAULT_SPILL_LANES };
     const onCreated = (lanes: number) => (this.lanes = lanes);
     const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
-    // Load the pause state before consuming, so that a paused queue starts no task after a restart.
+    // Load the pause and the budget holds before consuming, so that they apply from the first task after a restart.
+    await ctx.budgetGate.start();
     await ctx.controls.load();
     // Assume failure until `openSession` has succeeded.
     this.lastStartFailed = true;

@@ -6,6 +6,7 @@ import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { movedAsTask } from '../deadLetters/movedDeadLetters';
 import type { EmitEvent } from '../domain/events';
 import type { RunHost } from '../domain/host';
+import type { TaskOutcome } from '../domain/outcome';
 import type {
   BrokerSettings,
   ConsumerSettings,
@@ -145,7 +146,10 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     delayRoute: options.delayRoute,
     hasDeadLetter: options.hasDeadLetter,
     guard: options.guard,
-    lacksSlot: (task): void => admission.waiterGate?.postponed(task),
+    postponed(task, outcome): Promise<TaskOutcome> {
+      if (outcome.needsSlot) admission.waiterGate?.postponed(task);
+      return admission.budgetGate.postponed(task, outcome);
+    },
     sendCallbacks: () => jobs.request('callbacks'),
   });
   const { settlement, publisher, groupProgress, callbacks } = settling;
@@ -182,7 +186,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     tenantWindowMs: options.tenantWindowMs,
     prefetch: () => autoPrefetch.prefetch,
   });
-  const { driver, leasedGates } = admission;
+  const { driver, leasedGates, budgetGate } = admission;
 
   let running = 0;
   const path: DeliveriesContext = {
@@ -194,6 +198,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     cancelCheck,
     ranks: new Ranks(),
     leasedGates,
+    budgetGate,
     payloads,
     lists,
     runs,

@@ -82,6 +82,22 @@ export type ExecutionEnd = RunEnd & {
   readonly outputs?: ReadonlyMap<string, TaskOutput> | undefined;
 };
 
+/** A daily or monthly budget that has rejected a request, and should hold the other tasks too. */
+const spentSchema = z.object({
+  /** The label of the limit, such as `Max Cost per Day of "Trigger"`. */
+  label: z.string(),
+  limitUsd: z.number(),
+  /** Empty unless the budget is a tenant's. */
+  tenant: z.string(),
+  /** When the budget's period ends, as Unix time in ms. */
+  until: z.number(),
+  timeZone: z.string(),
+  /** The fencing token of the rejected attempt. It is also the time, in microseconds, after which the limit was read. */
+  fence: z.number(),
+});
+
+export type SpentBudget = z.infer<typeof spentSchema>;
+
 /** The outcome of a delivery, reported by a node of its workflow. */
 const outcomeSchema = z.discriminatedUnion('kind', [
   /**
@@ -104,7 +120,8 @@ const outcomeSchema = z.discriminatedUnion('kind', [
    * - If only `isFree` is true, the retry is not counted at all.
    * - If neither is true, the retry counts towards a separate limit, tracked in `snoozes`.
    *
-   * `needsSlot` means that the task found no n8n slot in which to wait for its children.
+   * `needsSlot` means that the task found no n8n slot in which to wait for its children. With `spent`, the delay
+   * applies only if the trigger cannot hold the task.
    */
   z.object({
     kind: z.literal('retry_later'),
@@ -112,6 +129,7 @@ const outcomeSchema = z.discriminatedUnion('kind', [
     counts: z.boolean(),
     isFree: z.boolean().optional(),
     needsSlot: z.boolean().optional(),
+    spent: spentSchema.optional(),
     message: z.string(),
   }),
   /**
@@ -129,6 +147,7 @@ const outcomeSchema = z.discriminatedUnion('kind', [
 ]);
 
 export type TaskOutcome = z.infer<typeof outcomeSchema>;
+export type RetryLater = Extract<TaskOutcome, { kind: 'retry_later' }>;
 export type TaskOutcomeKind = TaskOutcome['kind'];
 
 /** How a run finished: the execution ended, a node reported an outcome, or the task timed out. */

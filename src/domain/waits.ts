@@ -19,6 +19,8 @@ export type Wait =
 
 /** The waits for a permit, during which a task holds neither a concurrency slot nor a lease. Each has a `Limit`. */
 export type LimitWait =
+  /** A spent daily or monthly budget holds the queue, or the task's tenant. */
+  | 'budget'
   /** n8n has no slot in which the task could wait for its children. */
   | 'n8n_slot'
   /** The task's tenant is at one of its limits. */

@@ -16,6 +16,10 @@ export const isUrgent = ({ delivery }: Task): boolean =>
 export const tenantGroupOf = (task: Task): string =>
   `${isUrgent(task) ? 'urgent' : 'tenant'}:${task.reference.tenant ?? ''}`;
 
+/** The group of a task that a spent budget holds. `scope` is the tenant, or empty if the whole queue is held. */
+export const heldGroupOf = (task: Task, scope: string): string =>
+  `${isUrgent(task) ? 'held-urgent' : 'held'}:${scope}`;
+
 export const keyGroupOf = ({ key }: Task): string => `key:${key}`;
 
 /**

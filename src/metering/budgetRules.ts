@@ -1,7 +1,7 @@
 import { currentTime } from '../core/time';
 import type { Budget } from '../costs/budgets';
 import { formatDollars } from '../costs/format';
-import { dayIn, endOf } from '../costs/periods';
+import { dayIn, endOf, monthOf } from '../costs/periods';
 import type { Swarm } from '../costs/swarms';
 import type { TaskName } from '../domain/task';
 import { DOLLAR } from '../domain/usage';
@@ -30,7 +30,7 @@ export const BUDGET_FIELDS = Object.keys(BUDGET_LABELS) as BudgetField[];
 export interface BudgetSettings extends Readonly<Partial<Record<BudgetField, number | undefined>>> {
   /** Workflows that use the same name share their daily and monthly budgets. Defaults to the workflow ID. */
   readonly name?: string | undefined;
-  readonly ifUsedUp: 'dead_letter' | 'next_day';
+  readonly ifUsedUp: 'dead_letter' | 'next_day' | 'hold';
   /**
    * The name of the node that defines these settings, for error messages. Absent if that node makes the request itself.
    */
@@ -47,6 +47,8 @@ export interface Payer {
 
 export interface AppliedBudget extends Budget, Pick<BudgetSettings, 'ifUsedUp'> {
   readonly label: string;
+  /** Set for a tenant's budget. */
+  readonly tenant?: string;
 }
 
 /** Formats a field label for an error message, adding the node's name if the field belongs to another node. */
@@ -106,7 +108,7 @@ function scopeOf(
   field: BudgetField,
   name: string,
   { tenant, task }: Payer,
-): Omit<Budget, 'limit'> | undefined {
+): Omit<AppliedBudget, 'limit' | 'label' | 'ifUsedUp'> | undefined {
   switch (field) {
     case 'perTask':
       return task && { name: `task\n${task.queueId}\n${task.key}`, task };
@@ -120,7 +122,7 @@ function scopeOf(
     case 'perTenant':
     case 'perTenantMonth':
       if (tenant === '') return undefined;
-      return { name: nameOfTenant(name, tenant), isMonthly: field === 'perTenantMonth' };
+      return { name: nameOfTenant(name, tenant), tenant, isMonthly: field === 'perTenantMonth' };
   }
 }
 
@@ -147,18 +149,21 @@ export const BUDGET_EXHAUSTED = 'The budget for this request is exhausted';
 /** Tasks deferred until the next day resume at a random time within this many ms after midnight. */
 const JITTER_MS = 10 * 60_000;
 
-/**
- * Builds the error for an exhausted budget.
- *
- * @param cost the amount that the request required, if known
- * @param effect a sentence that tells the user what happened to the request
- */
+export interface Rejection {
+  readonly spent: number;
+  /** The amount that the request required, if known. */
+  readonly cost?: number | undefined;
+  readonly timeZone: string;
+  /** The fencing token of the task's attempt. Undefined if the request has no task. */
+  readonly fence: number | undefined;
+  /** A sentence that tells the user what happened to the request. */
+  readonly effect?: string | undefined;
+}
+
+/** Builds the error for an exhausted budget. */
 export function usedUp(
-  { label, limit, task, swarm, isMonthly, ifUsedUp }: AppliedBudget,
-  spent: number,
-  cost: number | undefined,
-  timeZone: string,
-  effect = 'The model was not called.',
+  { label, limit, task, swarm, tenant = '', isMonthly, ifUsedUp }: AppliedBudget,
+  { spent, cost, timeZone, fence, effect = 'The model was not called.' }: Rejection,
 ): BudgetRefusal {
   const dollars = (amount: number) => formatDollars(amount / DOLLAR);
   const next = cost === undefined ? '' : `, and the request may cost ${dollars(cost)}`;
@@ -166,19 +171,29 @@ export function usedUp(
   // Waiting is pointless for task and swarm budgets, which never reset, and for a request that alone exceeds the limit.
   const resets = !task && !swarm && (cost ?? 1) <= limit;
   const reset = `${isMonthly ? 'the next month begins' : '00:00'} (${timeZone})`;
+  // One oversized request must not hold the other tasks, unless nothing is left for them either.
+  const holds =
+    ifUsedUp === 'hold' && fence !== undefined && (resets || (!task && !swarm && spent >= limit));
   const again =
     swarm && !swarm.root
       ? 'start the swarm again, or replay the task that started it'
       : 'replay the task if it was dead-lettered';
-  const description = `${effect} Raise ${label}${resets ? `, or wait until ${reset}` : ''}. Then ${again}.`;
-  if (!resets || ifUsedUp === 'dead_letter') {
+  const orWait = resets ? `, or wait until ${reset}` : '';
+  const description = holds
+    ? `${effect} Raise ${label} and publish the workflow${orWait}. The task then runs again, unless it belongs to a conversation.`
+    : `${effect} Raise ${label}${orWait}. Then ${again}.`;
+  if (!holds && !(resets && ifUsedUp === 'next_day')) {
     const outcome = { kind: 'dead_letter', reason: 'budget_exceeded', message } as const;
     return new BudgetRefusal(message, description, outcome);
   }
+  const today = dayIn(timeZone);
   // Retry after midnight even for a monthly budget, in case the limit has been raised by then.
-  const afterMs = endOf(dayIn(timeZone), timeZone) - currentTime() + Math.random() * JITTER_MS;
+  const afterMs = endOf(today, timeZone) - currentTime() + Math.random() * JITTER_MS;
   const outcome = { kind: 'retry_later', afterMs, counts: false, isFree: true, message } as const;
-  return new BudgetRefusal(message, description, outcome);
+  if (!holds) return new BudgetRefusal(message, description, outcome);
+  const until = endOf(isMonthly ? monthOf(today) : today, timeZone);
+  const budget = { label, limitUsd: limit / DOLLAR, tenant, until, timeZone, fence };
+  return new BudgetRefusal(message, description, { ...outcome, spent: budget });
 }
 
 /**

@@ -1,6 +1,7 @@
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import {
   type BudgetReservation,
+  type BudgetResult,
   releaseBudgets,
   type ReservationWait,
   waitForBudgets,
@@ -25,6 +26,7 @@ import {
   labelIn,
   misconfigured,
   type Payer,
+  type Rejection,
   swarmBudget,
   swarmSettings,
   usedUp,
@@ -223,8 +225,16 @@ export class RequestCosts {
       result.reservation.stopRenewing();
       await releaseBudgets(withRedis, result.reservation);
     } else if (result.kind === 'used_up' && result.spent > 0) {
-      throw usedUp(result.budget as AppliedBudget, result.spent, undefined, timeZone, effect);
+      throw this.refusalOf(result, { effect });
     }
+  }
+
+  private refusalOf(
+    { budget, spent }: Extract<BudgetResult, { kind: 'used_up' }>,
+    details: Pick<Rejection, 'cost' | 'effect'>,
+  ): BudgetRefusal {
+    const { timeZone, tasks } = this.options;
+    return usedUp(budget as AppliedBudget, { ...details, spent, timeZone, fence: tasks[0]?.fence });
   }
 
   /**
@@ -272,7 +282,7 @@ export class RequestCosts {
         throw busy();
       case 'used_up': {
         const cost = isBound ? most : least || undefined;
-        throw usedUp(result.budget as AppliedBudget, result.spent, cost, timeZone);
+        throw this.refusalOf(result, { cost });
       }
     }
   }

@@ -8,6 +8,7 @@ import type { WorkflowName } from '../domain/task';
 import { type BudgetUse, type ModelName, parseModel, splitAt, usagesIn } from '../costs/report';
 import { readCurrentBudgets, readTimeZones, readToday } from '../costs/today';
 import type { StoredUsage, UsageReport } from '../domain/usage';
+import { type BudgetHold, readBudgetHolds } from '../queues/budgetHolds';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import { ManagementApi } from '../rabbitmq/managementApi';
 import { RateLimits } from '../rateLimiter/rateLimits';
@@ -74,6 +75,7 @@ export interface QueueSnapshot extends Pick<
   /** False when RabbitMQ has no such queue. */
   readonly exists?: boolean | undefined;
   readonly outage?: KnownOutage | undefined;
+  readonly holds?: readonly BudgetHold[] | undefined;
   readonly paused?: QueuePause | undefined;
   /** Missing queues and exchanges that the trigger needs but is not allowed to declare. */
   readonly missing?: MissingTopology | undefined;
@@ -380,10 +382,11 @@ async function readRedis(
 }
 
 async function readQueue(redis: RedisClient, queueId: string) {
-  const [counts, workflows, outage, now, missing, lanes, paused, hour] = await Promise.all([
+  const [counts, workflows, outage, holds, now, missing, lanes, paused, hour] = await Promise.all([
     readCounts(redis, redis.keys.counts(queueId)),
     workflowsOf(redis, queueId),
     readOutage(redis, queueId),
+    readBudgetHolds(redis, queueId),
     readQueueState(redis, queueId),
     readMissingTopology(redis, queueId),
     readSpillLanes(redis, queueId),
@@ -391,7 +394,7 @@ async function readQueue(redis: RedisClient, queueId: string) {
     readQueueMinutes(redis, queueId, 60),
   ]);
   const derived = { laneShortage: lanes.shortage, doneLastHour: sum(hour.done) };
-  return { counts, workflows, outage, paused, now, missing, ...derived };
+  return { counts, workflows, outage, holds, paused, now, missing, ...derived };
 }
 
 async function readCounts(redis: RedisClient, key: string): Promise<Counts> {

@@ -152,7 +152,16 @@ export class Keys {
     };
   }
 
-  /** String: exists while its tenant's limits hold back a task without a lease. Holds the task's `Owner` as JSON. */
+  /** Hash and channel: the spent budgets that hold the queue or its tenants. See `budgetHolds.lua`. */
+  readonly budgetHolds = (queueId: string) => `${this.ofQueue(queueId)}:budget-holds`;
+  /** Sorted set: the tasks that a budget has held, scored by since when (Unix time in ms). See `heldTasks.ts`. */
+  readonly heldTasks = (queueId: string) => `${this.ofQueue(queueId)}:held-tasks`;
+  /** `DueSet` and channel: the held tasks that are children, scored by their group's deadline. */
+  readonly heldChildren = (queueId: string) => `${this.ofQueue(queueId)}:held-children`;
+  /**
+   * String: exists while its tenant's limits or a budget hold back a task without a lease. Holds the task's `Owner` as
+   * JSON, with `isHeld` for a budget.
+   */
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;
   /**

@@ -15,7 +15,7 @@ import { earlierQueues, registeredQueues } from '../queues/queues';
 import type { RedisClient } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
 import { type IdEntry, type IdKind, readIdEntries } from './ids/idIndex';
-import { waitsForTenant } from './status';
+import { waitBeforeLease } from './status';
 
 /*
  * Decides what a name means. Every interface asks here, so only this file knows the rules:
@@ -227,7 +227,7 @@ async function findByKey(redis: RedisClient, query: TaskQuery): Promise<Located[
   if (named) return [await inConversation(redis, match, named.conversation, named)];
   const [record, isHeld, message, allChats] = await Promise.all([
     readTask(redis, query, ...PROBED_FIELDS),
-    waitsForTenant(redis, query),
+    waitBeforeLease(redis, query),
     keyType === 'delivery' ? undefined : findMessage(redis, query),
     keyType === 'delivery' ? [] : findChats(redis, query),
   ]);
@@ -331,7 +331,7 @@ async function verified(
   const { fingerprint, taskId = key, ref } = record;
   const hasId =
     proof === 'content' ? fingerprint?.startsWith(value) : (by === 'ref' ? ref : taskId) === id;
-  const isValid = fingerprint === undefined ? await waitsForTenant(redis, match) : hasId;
+  const isValid = fingerprint === undefined ? await waitBeforeLease(redis, match) : hasId;
   return isValid ? { ...match, kind: 'task' } : undefined;
 }
 

@@ -2,6 +2,7 @@ import { chunksOf } from '../core/chunks';
 import { counted } from '../core/format';
 import { currentTime } from '../core/time';
 import type { ReleaseCause } from '../messages/release';
+import { readBudgetHolds } from '../queues/budgetHolds';
 import { requestTrial } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -35,7 +36,7 @@ export const isReleased = (verdict: RetryVerdict): boolean =>
 export interface RetryNowResult {
   /** The number of tasks for each verdict. Verdicts with no tasks are omitted. */
   readonly counts: Readonly<Partial<Record<RetryVerdict, number>>>;
-  /** True if the queue's circuit breaker is open, and this request makes it run a trial task at once. */
+  /** True if an outage or a budget holds tasks of the queue, and this request starts a trial task at once. */
   readonly startsTrial: boolean;
 }
 
@@ -112,8 +113,9 @@ export function describeRetryNow({ counts, startsTrial }: RetryNowResult): strin
     const count = counts[verdict as RetryVerdict];
     return count ? `${counted(count, 'task')}: ${sentence}` : [];
   });
-  if (lines.length === 0) lines.push('No task is waiting for a retry.');
-  const trial = 'The queue has an outage: one task runs now, and the rest follow if it succeeds.';
+  if (lines.length === 0 && !startsTrial) lines.push('No task is waiting for a retry.');
+  const trial =
+    'An outage or a budget holds tasks: one task runs now, and the rest follow if it succeeds.';
   return startsTrial ? [...lines, trial] : lines;
 }
 
@@ -140,7 +142,8 @@ async function conclude(redis: RedisClient, queueId: string, verdicts: Map<strin
     verdicts.set(key, verdict);
     counts[verdict] = (counts[verdict] ?? 0) + 1;
   }
-  return { verdicts, counts, startsTrial: isOutage && released === 'released' };
+  const isHeld = isOutage || (await readBudgetHolds(redis, queueId)).length > 0;
+  return { verdicts, counts, startsTrial: isHeld && released === 'released' };
 }
 
 /**

@@ -1,3 +1,5 @@
+import { fieldsIn } from '../core/fields';
+import { jsonIn } from '../core/json';
 import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
 import type { Wait } from '../domain/waits';
@@ -31,6 +33,7 @@ export const STATUSES = {
 /** The waits that a task's status can show, with their wording. Redis has no record of the others. */
 export const WAITS = {
   tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
+  budget: 'a daily or monthly budget',
   pause: 'its queue to be resumed',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
@@ -55,11 +58,15 @@ export const isRequeued = ({
 }: TaskRecord<'state' | 'isReleased' | 'execution'>): boolean =>
   state === 'running' && isReleased && execution === undefined;
 
-export const waitsForTenant = async (
+/** Returns what a task waits for if a trigger has received it, but holds it back without a lease. */
+export async function waitBeforeLease(
   redis: RedisClient,
   { queueId, key }: TaskName,
-): Promise<boolean> =>
-  (await redis.ask((client) => client.exists(redis.keys.tenantWait(queueId, key)))) === 1;
+): Promise<TaskWait | undefined> {
+  const marker = await redis.ask((client) => client.get(redis.keys.tenantWait(queueId, key)));
+  if (marker === null) return undefined;
+  return fieldsIn(jsonIn(marker)).isHeld ? 'budget' : 'tenant';
+}
 
 export async function statusOf(
   redis: RedisClient,
@@ -69,8 +76,8 @@ export async function statusOf(
 ): Promise<TaskStatus> {
   const { state } = record;
   if (state === undefined || state === 'retrying') {
-    if (await waitsForTenant(redis, task))
-      return { kind: state ?? 'held_back', waitsFor: 'tenant' };
+    const waitsFor = await waitBeforeLease(redis, task);
+    if (waitsFor) return { kind: state ?? 'held_back', waitsFor };
     return { kind: state ?? (record.conversation ? 'in_mailbox' : evidence) };
   }
   if (state !== 'running' || record.execution !== undefined) return { kind: state };
@@ -84,6 +91,7 @@ async function waitAfterLease(
   { isIdle, fence = 0, isReleased, leaseUntil = 0 }: TaskRecord,
 ): Promise<TaskWait | undefined> {
   if (isReleased && (await readPause(redis, queueId))) return 'pause';
+  if (isReleased && (await waitBeforeLease(redis, { queueId, key })) === 'budget') return 'budget';
   if (await redis.ask((client) => client.exists(redis.keys.outage(queueId)))) return 'outage';
   const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
   const rateLimit = queue?.consumer?.rateLimit;

@@ -7,6 +7,7 @@ import type { RateLimits } from '../../rateLimiter/rateLimits';
 import { RENEW_RESERVATIONS_MS, reservationRenewals } from '../../rateLimiter/waitForCapacity';
 import { renewalJob } from '../../redis/renewer';
 import type { IdWriter } from '../../tasks/ids/idWriter';
+import { BudgetGate } from './budgetGate';
 import { Driver, type DriverOptions } from './driver';
 import type { Requeue } from './exits';
 import type { Gate, Reject } from './gate';
@@ -45,15 +46,25 @@ export interface Admission {
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
   /** Undefined if the consumer does not run in n8n. */
   readonly waiterGate: WaiterGate | undefined;
+  readonly budgetGate: BudgetGate;
   /** The background jobs of the gates. A limit that is not set has no job. */
   readonly jobs: Partial<
-    Record<'scheduler' | 'waiterSlots' | 'tenantPermits' | 'reservations', Job>
+    Record<
+      | 'scheduler'
+      | 'budgetHolds'
+      | 'heldChildren'
+      | 'waiterSlots'
+      | 'tenantPermits'
+      | 'reservations',
+      Job
+    >
   >;
 }
 
 /**
- * Creates the admission checks, which run in this order: n8n slot for a wait in place, tenant limits, lease, concurrency
- * slot, circuit breaker, rate limit. A new check is a `Limit` if tasks wait for it without a slot, and otherwise a `Gate`.
+ * Creates the admission checks, which run in this order: budget hold, n8n slot for a wait in place, tenant limits, lease,
+ * concurrency slot, circuit breaker, rate limit. A new check is a `Limit` if tasks wait for it without a slot, and
+ * otherwise a `Gate`.
  */
 export function createAdmission(options: AdmissionOptions): Admission {
   const { settings, redis, queueId, emit, waitForRedis, onUnavailable } = options;
@@ -62,8 +73,10 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const capacity = options.backlogCapacity ?? backlogCapacityFor(settings.prefetch);
   const jobs: Admission['jobs'] = {};
 
-  const limits = new Map<LimitWait, Limit>();
-  const { instance } = options;
+  const { instance, ids } = options;
+  const { queue } = settings.topology;
+  const budgetGate = new BudgetGate({ redis, queue, queueId, ids, waitForRedis, emit });
+  const limits = new Map<LimitWait, Limit>([['budget', budgetGate]]);
   const waiterGate =
     instance === undefined ? undefined : new WaiterGate({ redis, queueId, instance, waitForRedis });
   if (waiterGate) {
@@ -77,7 +90,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       queueId,
       waitForRedis,
       onUnavailable,
-      ids: options.ids,
+      ids,
       owner: taskLeases.owner,
       windowMs: options.tenantWindowMs,
     });
@@ -99,12 +112,18 @@ export function createAdmission(options: AdmissionOptions): Admission {
     cancelCheck: options.cancelCheck,
   });
   jobs.scheduler = driver.job();
+  jobs.budgetHolds = budgetGate.job((line) => driver.step({ kind: 'permits_changed', line }));
+  jobs.heldChildren = budgetGate.tasks.childrenJob(settings.leaseMs);
 
-  const isWanted = wantedGate(options.groupProgress, queueId);
+  // These are repeated after the rate limit, because their answers can change during that wait.
+  const lastChecks: Gate<Requeue | Reject, Lease>[] = [
+    wantedGate(options.groupProgress, queueId),
+    (ticket) => budgetGate.confirm(ticket),
+  ];
   const leasedGates: Gate<Requeue | Reject, Lease>[] = [
     (ticket) => driver.takeSlot(ticket),
     (ticket) => outageGate.enter(ticket),
-    isWanted,
+    ...lastChecks,
   ];
   if (rateLimit) {
     const reservations = reservationRenewals(rateLimits, onUnavailable);
@@ -116,9 +135,9 @@ export function createAdmission(options: AdmissionOptions): Admission {
       queueId,
       waits: (key, why) => emit('waiting_for_rate_limit', { key, rateLimit: rateLimit.name, why }),
     });
-    leasedGates.push((ticket, lease) => rateLimitGate.enter(ticket, lease), isWanted);
+    leasedGates.push((ticket, lease) => rateLimitGate.enter(ticket, lease), ...lastChecks);
     jobs.reservations = renewalJob(reservations, RENEW_RESERVATIONS_MS);
   }
 
-  return { driver, leasedGates, waiterGate, jobs };
+  return { driver, leasedGates, waiterGate, budgetGate, jobs };
 }

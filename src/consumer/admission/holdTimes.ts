@@ -1,3 +1,4 @@
+import { currentTime } from '../../core/time';
 import { type ConsumerSettings, TIMEOUT_MARGIN_MS } from '../../domain/settings';
 import type { Task } from '../../domain/task';
 import type { DeliveryWait } from '../../domain/waits';
@@ -13,6 +14,7 @@ import type { Requeue } from './exits';
  * | the delivery waits for | hold time | requeue delay afterwards |
  * |---|---|---|
  * | an n8n slot, its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
+ * | a budget | the same, or until the task's deadline | 0.8 s |
  * | a lease that another process holds | H | 30 s |
  * | an execution in another process | T | 30 s |
  * | a concurrency slot | T / 2 from the start of this wait | 30 s |
@@ -73,6 +75,10 @@ function holdMsFor(
   { holdMs, taskTimeoutMs }: HoldSettings,
 ): number {
   switch (wait) {
+    case 'budget': {
+      const deadlineMs = heldMs(task) + (task.deadline ?? Infinity) - currentTime();
+      return Math.min(holdMsFor('tenant', task, { holdMs, taskTimeoutMs }), deadlineMs);
+    }
     case 'n8n_slot':
     case 'tenant':
     case 'key':

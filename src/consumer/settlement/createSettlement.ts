@@ -7,6 +7,7 @@ import { currentTime } from '../../core/time';
 import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
 import type { EmitEvent } from '../../domain/events';
 import type { RunHost } from '../../domain/host';
+import type { RetryLater, TaskOutcome } from '../../domain/outcome';
 import { type BrokerSettings, type ConsumerSettings, declaredDelayMs } from '../../domain/settings';
 import type { Task, WorkflowName } from '../../domain/task';
 import { GroupProgress } from '../../groups/progress';
@@ -57,8 +58,8 @@ export interface SettlementPartOptions {
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
-  /** Called before a task is postponed because it found no n8n slot in which to wait for its children. */
-  readonly lacksSlot: (task: Task) => void;
+  /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
+  readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** Runs the job `callbacks` now. */
   sendCallbacks(): void;
 }
@@ -123,7 +124,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     callbacks,
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
-    lacksSlot: options.lacksSlot,
+    postponed: options.postponed,
     decideNextState: (result, { task, attemptInfo }) =>
       decideNextState(result, {
         task,

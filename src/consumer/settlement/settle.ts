@@ -18,7 +18,7 @@ import type {
   WorkflowName,
 } from '../../domain/task';
 import type { GroupProgress } from '../../groups/progress';
-import type { RunResult, TaskOutcomeKind } from '../../domain/outcome';
+import type { RetryLater, RunResult, TaskOutcome, TaskOutcomeKind } from '../../domain/outcome';
 import { roundDelay } from '../../rabbitmq/delayQueues';
 import { joinedGroup } from '../../messages/grants';
 import { releaseOf } from '../../messages/release';
@@ -44,8 +44,8 @@ interface SettlementOptions {
   readonly declaredDelayMs: number;
   readonly workflow: WorkflowName;
   decideNextState(result: RunResult, leased: LeasedTask): NextState;
-  /** Called before a task is postponed because it found no n8n slot in which to wait for its children. */
-  lacksSlot(task: Task): void;
+  /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
+  readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   /**
@@ -125,7 +125,7 @@ export class Settlement {
       // A node such as Task: Complete has stored an outcome in Redis, and this process has not seen it yet. Apply that
       // outcome instead of `next`. If the outcome has disappeared in the meantime, use `next` after all.
       const outcome = await this.options.taskState.pendingOutcome(task);
-      const decided = outcome ? this.decide(outcome, leased) : next;
+      const decided = outcome ? await this.decide(outcome, leased) : next;
       state = await this.record(leased, decided);
     }
     if (!state) return undefined;
@@ -144,7 +144,7 @@ export class Settlement {
     ack: Ack,
     hooks?: SettleHooks,
   ): Promise<SettleResult | undefined> {
-    return await this.settle(leased, this.decide(result, leased), ack, hooks);
+    return await this.settle(leased, await this.decide(result, leased), ack, hooks);
   }
 
   /**
@@ -293,9 +293,11 @@ export class Settlement {
     return release && this.options.taskState.markOriginalRedundant(task, release);
   }
 
-  private decide(result: RunResult, leased: LeasedTask): NextState {
-    if (result.kind === 'retry_later' && result.needsSlot) this.options.lacksSlot(leased.task);
-    return this.options.decideNextState(result, leased);
+  private async decide(result: RunResult, leased: LeasedTask): Promise<NextState> {
+    const { options } = this;
+    const applied =
+      result.kind === 'retry_later' ? await options.postponed(leased.task, result) : result;
+    return options.decideNextState(applied, leased);
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {

@@ -53,7 +53,7 @@ export const LIMIT_PROBLEMS = {
         ...spending(use),
         condition: use.isUsedUp ? 'problem' : 'ok',
         limit: 100,
-        hint: `Affected tasks wait for the next ${use.isMonthly ? 'month' : 'day'} or are dead-lettered, depending on When Budget Is Exhausted. To continue now, raise the budget and replay the dead letters.`,
+        hint: `Affected tasks wait for the next ${use.isMonthly ? 'month' : 'day'} or are dead-lettered, depending on When Budget Is Exhausted. To continue now, raise the budget, publish the workflow, and replay any dead letters.`,
       })),
     gone: availableAgain,
   },

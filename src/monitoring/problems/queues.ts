@@ -1,4 +1,5 @@
 import { counted, figure, sentence } from '../../core/format';
+import { WHOLE_QUEUE } from '../../queues/budgetHolds';
 import { describePause, howToResume, pausedSince, type QueuePause } from '../../queues/controls';
 import { listNames } from '../../queues/missingTopology';
 import { howToMove, listDeadLettersCommand } from '../../queues/queues';
@@ -6,6 +7,7 @@ import { SHORTAGE_REMEDIES } from '../../queues/spillLanes';
 import { describeStartFailure } from '../../queues/startFailures';
 import { adviceFor, replayAdvice } from '../advice';
 import { type Counts, type QueueSnapshot, waitingIn } from '../snapshot';
+import { HOW_TO_RELEASE, wordingOfHolds } from './budgetHolds';
 import {
   compare,
   ifRecorded,
@@ -44,6 +46,15 @@ export const QUEUE_PROBLEMS = {
     metric: { name: 'queue_outage' },
     doctor: { level: 'warning', check: 'queue_outage' },
     queueStatus: 'Outage',
+  },
+  budget_hold: {
+    severity: 'critical',
+    ...perQueue(budgetHold),
+    description: 'An exhausted daily or monthly budget holds a queue, or some of its tenants',
+    alert: { label: 'Held by Budget', unit: 'Holds' },
+    metric: { name: 'queue_budget_holds', isValue: true },
+    doctor: { level: 'warning', check: 'budget_hold' },
+    queueStatus: 'Budget hold',
   },
   failing: {
     severity: 'critical',
@@ -134,8 +145,9 @@ const MORE_CAPACITY = 'Add workers, raise Parallel Tasks or the rate limit, or s
 const BACKLOG =
   'Tasks are waiting for a tenant limit or an idempotency key, so more workers will not help: raise the tenant limits, or look for a long-running task that holds the key.';
 
-function capacityHint({ queue, paused, spilled, now }: QueueSnapshot): string {
+function capacityHint({ queue, paused, holds, spilled, now }: QueueSnapshot): string {
   if (paused) return `Queue "${queue}" is paused. ${howToResume(queue)}`;
+  if (holds?.length) return `An exhausted budget holds tasks. ${HOW_TO_RELEASE}`;
   return spilled || now?.backlogSince !== undefined
     ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
     : MORE_CAPACITY;
@@ -251,6 +263,17 @@ function outage({ queue, outage, now }: QueueSnapshot, { snapshot }: RuleContext
     detail: error && `Last error: ${sentence(error)}`,
     hint: `${advice} Until a task succeeds, the trigger runs one task at a time, and for up to 24 hours failures do not count toward Max Attempts. After a fix, Retry Now skips the wait.`,
     since: outage && new Date(outage.since),
+  };
+}
+
+function budgetHold({ queue, holds = [] }: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
+  const [first] = holds;
+  return {
+    ...wordingOfHolds(queue, holds),
+    condition: ifRecorded(snapshot, first),
+    value: holds.length,
+    beginMs: 0,
+    since: first && new Date(first.since),
   };
 }
 
@@ -402,10 +425,11 @@ function failedCallbacks(
  *
  * A task can be blocked by an earlier task, for example in the same conversation. While any execution is running, the
  * count includes blocked tasks, so that a hung execution is detected. If the earlier tasks are all at a Wait node or
- * awaiting a retry, no progress is expected, so blocked tasks are left out.
+ * awaiting a retry, no progress is expected, so blocked tasks are left out. So are the tasks that a budget may hold.
  */
-function dueTasks({ ready, spilled = 0, now }: QueueSnapshot): number | undefined {
+function dueTasks({ ready, spilled = 0, now, holds = [] }: QueueSnapshot): number | undefined {
   if (ready === undefined || !now) return ready;
+  if (holds[0]) return holds[0].tenant === WHOLE_QUEUE ? 0 : ready - spilled;
   const { running, suspended = 0, retrying, heldBack } = now;
   if (running > suspended) return ready + heldBack;
   return suspended + retrying > 0 ? ready - spilled : ready;

@@ -15,7 +15,7 @@
 --
 -- Fields of the controls hash:
 --   - `trigger:<id>`: `<expiry> <pause ID>`
---   - `trial`: a token that changes with each Retry Now
+--   - `trial`: the time of the last Retry Now or start of a trigger, in microseconds
 --   - `held_since`, `held_until`: when the last pause began, and until when messages may be late because of it
 -- include redis/clock
 -- include redis/fields

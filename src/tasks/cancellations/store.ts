@@ -33,7 +33,8 @@ export async function storeCancellations(
     cancellation: JSON.stringify(cancellation),
     ttlMs: name.kind === 'queue' ? REMEMBER_ALL_MS : REMEMBER_CANCELED_MS,
   }));
-  await storeScript.run(redis, redis.keys.cancellations(queueId), { entries });
+  const keys = { ...redis.keys.cancellations(queueId), held: redis.keys.heldTasks(queueId) };
+  await storeScript.run(redis, keys, { entries });
 }
 
 /** Returns the cancellations for each list of names. `revision` is null if the queue has none at all. */
@@ -72,7 +73,7 @@ export async function claimCancellation(
 }
 
 const storeScript = luaScript(__dirname, 'storeCancellations', {
-  keys: { cancellations: lua.key, expiries: lua.key },
+  keys: { cancellations: lua.key, expiries: lua.key, held: lua.key },
   args: { entries: lua.list({ field: lua.text, cancellation: lua.text, ttlMs: lua.number }) },
   constants: { REVISION },
 });

@@ -82,6 +82,19 @@ const CASES: Record<ProblemType, Partial<Snapshot>> = {
   topology_missing: queue({ missing: { names: ['queue "work.dead"'], reason: 'Verify Only.' } }),
   no_consumers: queue({ ready: 3, consumers: 0 }),
   outage: queue({ outage: { since: SINCE, error: 'HTTP 401' } }),
+  budget_hold: queue({
+    holds: [
+      {
+        label: 'Max Cost per Day',
+        limitUsd: 1,
+        tenant: '',
+        until: 9e12,
+        timeZone: 'UTC',
+        fence: 1,
+        since: Date.parse(SINCE),
+      },
+    ],
+  }),
   failing: queue({
     now: { ...IDLE, retrying: 1, failing: { count: 3, since: new Date(SINCE), error: 'No field' } },
   }),

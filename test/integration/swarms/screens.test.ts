@@ -160,7 +160,10 @@ test('the swarm screen shows the cost cap, and offers no retry for a task that t
   const id = await scene.split('root', ['a', 'b'], { swarmLimit: DOLLAR });
   await scene.pay('a', 0.12);
   const budget = { name: '', label: BUDGET_LABELS.perSwarm, limit: DOLLAR };
-  const { message } = usedUp({ ...budget, ifUsedUp: 'dead_letter' }, DOLLAR, undefined, 'UTC');
+  const { message } = usedUp(
+    { ...budget, ifUsedUp: 'dead_letter' },
+    { spent: DOLLAR, timeZone: 'UTC', fence: 1 },
+  );
   await scene.end('a', { kind: 'failed', error: { name: 'Error', message, httpStatus: 400 } });
   const text = await (await login(await serve())).read(`swarm?id=${id}`);
   expect(text).toMatch(/\$0\.12 of \$1\.00.*Raise Max Cost per Swarm/);

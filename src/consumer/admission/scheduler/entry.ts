@@ -15,6 +15,11 @@ export interface Demand {
    * permit that another process could use. Tasks that take no slot ask one at a time.
    */
   readonly takesSlot: boolean;
+  /**
+   * Whether `group` takes the task out of any other group, and applies only until the permit is granted. Such a group may
+   * mix tenants, so a task that stayed in it while it waits for its tenant would hold up the others.
+   */
+  readonly hasOwnGroup?: boolean;
   /** Whether the limit currently needs no permit. A task still waits for the tasks that are in line. */
   isLifted?(): boolean;
 }

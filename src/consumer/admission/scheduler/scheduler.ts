@@ -198,7 +198,7 @@ export class Scheduler<E extends Entry> {
     entry.granted = 0;
     entry.step = 'asking';
     // A task that has waited for its key stays in that group, or it could move between two overflow queues forever.
-    if (waitedIn === keyGroup) entry.group = keyGroup;
+    if (waitedIn === keyGroup && !entry.demand?.hasOwnGroup) entry.group = keyGroup;
     const others = this.keys.get(key);
     if (!others) this.keys.set(key, [entry]);
     else if (!others.includes(entry)) insert(others, entry, byRank);
@@ -362,6 +362,7 @@ export class Scheduler<E extends Entry> {
     entry.granted += 1;
     if (!entry.demand) entry.group ??= demand.group;
     if (entry.group !== entry.arrival.keyGroup) this.overflow.remove(entry);
+    if (demand.hasOwnGroup && entry.group === demand.group) entry.group = undefined;
     this.advance(entry);
   }
 

@@ -123,6 +123,16 @@ test.each([
   ],
   ['while processes and connections fail', 35, cases(SOME, { hasFaults: true, losesData: false })],
   ['while Redis also loses its data', 15, cases(SOME, { hasFaults: true, losesData: true })],
+  [
+    'while budgets hold and release tasks',
+    15,
+    cases(fc.constantFrom(1, 1, 2), { hasFaults: false, losesData: false, hasBudgets: true }),
+  ],
+  [
+    'while budgets hold tasks and everything fails',
+    15,
+    cases(fc.constantFrom(1, 1, 2), { hasFaults: true, losesData: true, hasBudgets: true }),
+  ],
 ])(
   `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${SEED})`,
   async (_condition, percent, arbitrary) => {

@@ -33,6 +33,7 @@ export async function complete(
   const left = [...ends];
   const stallMs = simulation.hasLostData ? STALL_AFTER_LOSS_MS : STALL_MS;
   await resumeAll(simulation.data.redis, QUEUE_ID, simulation.triggers);
+  if (simulation.budgets.spent.size > 0) await simulation.budgets.raise();
   for (let idleMs = 0; ;) {
     await simulation.work();
     const execution = executions.find(({ state }) => state !== 'over');
@@ -101,6 +102,12 @@ export async function expectFreePermits(simulation: TenantSimulation): Promise<v
   await simulation.elapse(expiryMs + (tenantPerMinute > 0 ? MINUTE_MS : 0));
   const count = Math.min(prefetch, tenantAtOnce || Infinity, tenantPerMinute || Infinity);
   for (const tenant of new Set(tasks.map(({ plan }) => plan.tenant))) {
+    if (simulation.budgets.spent.size > 0) {
+      // A hold whose tasks have all ended otherwise still waits for its trial.
+      simulation.send({ tenant });
+      await complete(simulation);
+      if (tenantPerMinute > 0) await simulation.elapse(MINUTE_MS);
+    }
     const probes = Array.from({ length: count }, () => simulation.send({ tenant }));
     await expectToStart(simulation, probes, `${tenant} lacks a permit`);
     for (const execution of simulation.running) {
@@ -117,6 +124,7 @@ export async function expectFreePermits(simulation: TenantSimulation): Promise<v
 export async function expectNewTenantToStart(simulation: TenantSimulation): Promise<void> {
   const { setup, tasks, isCalm } = simulation;
   if (!isCalm || setup.triggers > 1 || !tasks.every((task) => task.hasOwnKey)) return;
+  if (simulation.budgets.spent.has('')) return;
   await resumeAll(simulation.data.redis, QUEUE_ID, simulation.triggers);
   const probe = simulation.send({ tenant: 'newcomer' });
   await expectToStart(simulation, [probe], 'a backlog holds up another tenant');

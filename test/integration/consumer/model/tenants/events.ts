@@ -65,9 +65,15 @@ export interface Traffic {
   readonly hasFaults: boolean;
   readonly sharesKeys: boolean;
   readonly losesData: boolean;
+  readonly hasBudgets?: boolean;
 }
 
-export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbitrary<TenantEvent> {
+export function eventsOf({
+  hasFaults,
+  sharesKeys,
+  losesData,
+  hasBudgets,
+}: Traffic): fc.Arbitrary<TenantEvent> {
   const faults = hasFaults ? (Object.keys(FAULTS) as Fault[]) : (['pause'] as const);
   const interruption = {
     steps: fc.nat({ max: 12 }),
@@ -141,6 +147,7 @@ export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbi
     { control: controls, trigger: index, ...interruption },
     async (simulation, given) => {
       await CONTROLS[given.control](simulation.data.redis, QUEUE_ID);
+      if (given.control === 'retry now') simulation.budgets.trialRequested();
       await simulation.notify();
       await proceed(simulation, simulation.trigger(given.trigger), given);
     },
@@ -155,7 +162,26 @@ export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbi
       await simulation.end(execution, UNAVAILABLE);
       await simulation.work();
       await CONTROLS[given.release](simulation.data.redis, QUEUE_ID);
+      if (given.release === 'retry now') simulation.budgets.trialRequested();
       await simulation.notify();
+      await proceed(simulation, execution.trigger, given);
+    },
+  );
+
+  const spend = event(
+    'spend a budget',
+    {
+      execution: index,
+      isOfTenant: fc.boolean(),
+      leftMs: fc.constantFrom(86_400_000, 86_400_000, 30_000),
+      isSettled: mostly(true, false),
+      ...interruption,
+    },
+    async (simulation, given) => {
+      const execution = pick(undecided(simulation), given.execution);
+      if (!execution) return;
+      const tenant = (given.isOfTenant && execution.task.plan.tenant) || '';
+      await simulation.budgets.reject(execution, tenant, given.leftMs, given.isSettled);
       await proceed(simulation, execution.trigger, given);
     },
   );
@@ -176,6 +202,7 @@ export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbi
     weighted(2, replay),
     weighted(hasFaults ? 3 : 0, duplicate),
     weighted(losesData ? 2 : 0, emptyRedis),
+    ...(hasBudgets ? [weighted(18, spend), weighted(5, raise), weighted(10, send)] : []),
   );
 }
 
@@ -189,6 +216,11 @@ const OUTCOMES: readonly NodeOutcome[] = [
 
 const undecided = ({ executions }: TenantSimulation) =>
   executions.filter(({ state, hasReported }) => state !== 'over' && !hasReported);
+
+const raise = event('raise the budgets', {}, async (simulation) => {
+  await simulation.budgets.raise();
+  await simulation.elapse(TICK_MS);
+});
 
 const work = event('work', {}, (simulation) => simulation.work());
 

@@ -45,7 +45,7 @@ interface Lag {
  *    from Redis.
  * 2. A trigger holds a bounded number of messages and consumers. Without faults, it runs at most `prefetch` tasks.
  * 3. With one trigger and no faults, a tenant's tasks of equal priority start in order. A task may lose its place when
- *    it is requeued.
+ *    it is requeued, or held by a budget.
  * 4. With one trigger, the tasks of a key with equal priority run in order, whatever their tenants are and whatever
  *    fails, unless Redis loses its data.
  * 5. Soon after a pause, a trigger holds only the deliveries of tasks that have already started.
@@ -169,7 +169,9 @@ export class LimitRules {
         const name = nameIn(message);
         const isCopy = names.indexOf(name) !== names.lastIndexOf(name);
         const { hasOwnKey, recipients } = this.simulation.named(name);
-        return isCopy || !hasOwnKey || recipients.length > 1;
+        // After a budget hold, an overflow queue is read on while its tasks wait for their tenants.
+        const mayBeHeld = this.simulation.budgets.spent.size > 0;
+        return mayBeHeld || isCopy || !hasOwnKey || recipients.length > 1;
       });
       // Allow 25 % extra for messages still held by cancelled AMQP consumers, and the one new message by which the
       // trigger learns that it has all returned messages.
@@ -195,6 +197,7 @@ export class LimitRules {
   private checkTenantOrder(task: TenantTask): void {
     const { tenant } = task.plan;
     if (tenant === undefined || task.wasDeferred) return;
+    if (['', tenant].some((scope) => this.simulation.budgets.spent.has(scope))) return;
     this.checkOrder(task, (one) => one.hasOwnKey && one.plan.tenant === tenant && !one.wasDeferred);
   }
 

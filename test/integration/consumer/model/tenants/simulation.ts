@@ -17,6 +17,7 @@ import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';
 import { settled, type CallEnd } from '../simulatedProcess';
 import { publishers } from '../simulatedPublishers';
+import { BudgetRules } from './budgetRules';
 import { CallbackRules } from './callbackRules';
 import { LimitRules } from './limitRules';
 import { received, RECEIVER_URL } from './receiver';
@@ -81,8 +82,8 @@ export interface Execution {
  * Simulates triggers with tenant limits. The real session and consumer code runs against a simulated RabbitMQ and a
  * real Redis. All of them share one simulated clock.
  *
- * A test calls the methods of this class to cause events, such as a crash. `LimitRules` and `CallbackRules` check the
- * results.
+ * A test calls the methods of this class to cause events, such as a crash. `LimitRules`, `BudgetRules` and
+ * `CallbackRules` check the results.
  */
 export class TenantSimulation {
   readonly broker = new SimulatedBroker((message) => {
@@ -100,6 +101,7 @@ export class TenantSimulation {
   readonly executions: Execution[] = [];
   readonly data: QueueData;
   readonly limits = new LimitRules(this);
+  readonly budgets = new BudgetRules(this);
   readonly callbacks = new CallbackRules(this);
   /** True as long as no process, connection or server has failed and no message has been duplicated. */
   isCalm = true;
@@ -348,7 +350,12 @@ export class TenantSimulation {
     for (const execution of this.running) {
       if (execution.trigger === trigger) execution.state = 'over';
     }
-    this.startTrigger(this.triggers.indexOf(trigger));
+    const index = this.triggers.indexOf(trigger);
+    this.startTrigger(index);
+    if (this.budgets.spent.size > 0)
+      this.trigger(index)
+        .ctx.budgetGate.start()
+        .catch(() => undefined);
     await settled();
   }
 
@@ -432,6 +439,7 @@ export class TenantSimulation {
       this.executions.push(execution);
       this.note(`trigger ${this.triggers.indexOf(trigger)} starts ${task.name}`);
       this.limits.started(execution);
+      this.budgets.started(execution);
     });
   }
 }
