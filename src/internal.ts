@@ -203,6 +203,7 @@ export { type Booking, reportRefusal, RequestCosts } from './metering/requestCos
 export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
+export { describeAssumedPrice } from './metering/unpricedModels';
 export {
   MISSING_INTERNALS_RENEWAL_MS,
   type MissingInternal,

@@ -94,7 +94,9 @@ export function readMeteringPlan(
 ): MeteringPlan | undefined {
   const read = (name: string, otherwise: unknown): unknown =>
     context.getNodeParameter(name, 0, otherwise);
-  const { metersRequests, metersWholeTask, passesRefusalOn } = behaviourOf(context.getNode());
+  const { metersRequests, metersWholeTask, passesRefusalOn, assumesPrices } = behaviourOf(
+    context.getNode(),
+  );
   if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   const { name: trigger, type, typeVersion, credentials = {} } = context.getNode();
@@ -117,6 +119,7 @@ export function readMeteringPlan(
     timeZone: budgetTimeZone(context),
     maxMs,
     passesRefusalOn,
+    assumesPrices,
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
     prices: readModelPrices(rowsOf(read('options.prices', {}))),

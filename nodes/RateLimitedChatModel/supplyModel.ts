@@ -77,12 +77,15 @@ async function openMeter(
   const settings = readGateSettings(context, itemIndex);
   const tasks = await tasksOfCall(context);
   const ofTrigger = meterOf(context);
-  const { hasGroupedForm, rejectsUnclearPayer, passesRefusalOn } = behaviourOf(context.getNode());
+  const { hasGroupedForm, rejectsUnclearPayer, passesRefusalOn, assumesPrices } = behaviourOf(
+    context.getNode(),
+  );
   const reuse: unknown = hasGroupedForm
     ? context.getNodeParameter('options.reuseAnswers', itemIndex, true)
     : context.getNodeParameter('reuseAnswers', itemIndex, false);
   return await NodeMeter.open({
     ...{ context, itemIndex, redis, settings, tasks, passesRefusalOn },
+    assumesPrices: assumesPrices || ofTrigger?.plan.assumesPrices,
     owner: modelOwnerOf(context, settings.maxMs),
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
     queueId: ofTrigger?.queueId ?? queueIdOf(context),

@@ -23,8 +23,9 @@ export interface MeteringPlan {
   /** The number of output tokens to reserve for a request that sets no maximum. */
   readonly maxOutputTokens?: number | undefined;
   readonly reusesResponses: boolean;
-  /** See the difference of the same name in `versions.ts`. */
+  /** See the differences of the same names in `versions.ts`. */
   readonly passesRefusalOn?: boolean | undefined;
+  readonly assumesPrices?: boolean | undefined;
   readonly prices: readonly (OwnPrices & { readonly model: string })[];
   /** The LLM requests of the execution and its sub-workflows so far. */
   counts?: RequestCounts;

@@ -81,6 +81,7 @@ export class ExecutionMeter {
       view: warningView(context, () => meter.money.limit),
       isStrict: true,
       passesRefusalOn: this.plan.passesRefusalOn === true,
+      assumesPrices: this.plan.assumesPrices,
       pricesIn: trigger,
       readBudgets: (payer) => [
         ...inheritBudgets(context, index, payer),

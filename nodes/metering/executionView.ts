@@ -71,10 +71,11 @@ export function factsOf(request: MeteredRequest, booking: Booking | undefined): 
   };
 }
 
-function usageShown({ used, price }: Booking): IDataObject {
+function usageShown({ used, price, assumed }: Booking): IDataObject {
   return {
     ...tokensShown(used),
     cost_usd: price ? price.cost / DOLLAR : null,
+    ...(assumed !== undefined && { assumed_cost_usd: assumed / DOLLAR }),
     counted_by: used.by,
     ...(price?.isEstimate && { is_estimated: true }),
     ...(price?.listDate !== undefined && { price_list_date: price.listDate }),

@@ -46,6 +46,8 @@ export interface Endpoint {
   readonly address: string | undefined;
   /** False if `provider` is only a guess. In that case, the provider's published prices may not apply. */
   readonly isIdentified: boolean;
+  /** Whether the model or credential is that of a local server. An address is no evidence: it may be a paid API's proxy. */
+  readonly isFree?: boolean | undefined;
   /**
    * Returns the name of the default rate limit for a model at this endpoint, used when the user has not selected a rate
    * limit.

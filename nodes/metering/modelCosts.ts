@@ -42,6 +42,8 @@ export interface MoneySource {
   readonly isStrict: boolean;
   /** The name of the node where Prices is configured, if that is not the node making the requests. */
   readonly pricesIn?: string | undefined;
+  /** See the difference of the same name in `versions.ts`. */
+  readonly assumesPrices?: boolean | undefined;
   /**
    * Reads the budget settings from the node's parameters.
    *
@@ -68,7 +70,11 @@ interface PricedEndpoint {
   readonly provider: string;
   readonly address: string | undefined;
   readonly isIdentified: boolean;
+  readonly isFree?: boolean | undefined;
+  rateLimitOf?(model: string): string;
 }
+
+const FREE: OwnPrices = { input: 0, output: 0 };
 
 export interface Money {
   /** The label of one configured spending limit, for messages. Undefined if no limit is set. */
@@ -83,16 +89,19 @@ export interface Money {
  * @throws NodeOperationError if the Budget or Prices field is invalid. The execution is failed as well.
  */
 export async function readMoney(source: MoneySource, withRedis: WithRedis): Promise<Money> {
-  const { context, settings, tasks, tenants, timeZone, pricesIn } = source;
+  const { context, settings, tasks, tenants, timeZone, pricesIn, assumesPrices } = source;
   const { budgets, pricesOf } = await readMoneyFields(source, withRedis);
   const { id = '', name = '' } = context.getWorkflow();
   const rootExecution =
     tasks.tasks.length === 0 ? await rootExecutionOf(parentContext(context)) : undefined;
-  const costsOf: Money['costsOf'] = ({ provider, address, isIdentified }, model) => {
-    const ownPrices = pricesOf(model);
+  const costsOf: Money['costsOf'] = (endpoint, model) => {
+    const { provider, address, isIdentified, isFree } = endpoint;
+    const ownPrices = pricesOf(model) ?? (isFree ? FREE : undefined);
     return new RequestCosts({
       ...{ ownPrices, pricesIn, budgets, rootExecution, timeZone, withRedis },
+      assumesPrices,
       model: { provider, address },
+      account: endpoint.rateLimitOf && `${endpoint.rateLimitOf('')} ${address}`,
       tasks: tasks.tasks,
       tenant: tenants.payer,
       workflow: { id, name },

@@ -1,10 +1,16 @@
 import type { INode, NodeOperationError } from 'n8n-workflow';
 
-import { nameAtGateway, withRedisOf } from '../../src/internal';
+import {
+  describeAssumedPrice,
+  nameAtGateway,
+  providerOfNode,
+  withRedisOf,
+} from '../../src/internal';
 import { DeliveryFinder } from '../executions/deliveryFinder';
 import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';
 import { parentContext } from '../internals/subNode';
+import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';
 import { countsOf, type RequestHints, type Tally } from './hints';
 import { type CallLimiter, limiterOf, type LimiterSource } from './limiter';
@@ -81,14 +87,19 @@ export class NodeMeter implements Meter {
     const rateLimit =
       settings.rateLimit ??
       (await nameAtGateway(redis, endpoint.rateLimitOf(model), endpoint.gateway, wait));
+    const isFree = endpoint.isFree || providerOfNode(this.node.type)?.isLocal;
     return {
       rateLimit,
       initialLimits: settings.limits,
       maxMs: Math.max(0, settings.maxMs - Math.floor(performance.now() - startedAt)),
       executions: [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : [])),
       learn: `${context.getWorkflow().id ?? ''}:${this.node.name}`,
-      costs: this.money.costsAt(endpoint),
-      onPaid: (call) => rememberRequest(context, call),
+      costs: this.money.costsAt({ ...endpoint, isFree }),
+      onPaid: (call) => {
+        rememberRequest(context, call);
+        if (call.assumed)
+          hintOnce(context, describeAssumedPrice(model, this.source.pricesIn), 'warning');
+      },
       onBooked: (amounts, hasFailed) =>
         this.tally?.add({ ...countsOf(amounts), failed: Number(hasFailed) }),
       tenant: tenants.first,

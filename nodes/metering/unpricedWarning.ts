@@ -5,7 +5,7 @@ import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';
 import type { MeteredContext } from './tasksOfCall';
 
-const UNPRICED = 'No price is known for the request to';
+const UNPRICED = 'No price is known for';
 
 /**
  * Removes a node's "no price is known" warning. Called once Report Usage has supplied a cost for all of the node's
@@ -27,9 +27,10 @@ export function warningView(context: MeteredContext, limitOf: () => string | und
     enter: ({ model }) => ({
       refused: () => undefined,
       ended({ used }) {
-        const limit = (used as IDataObject | undefined)?.cost_usd === null ? limitOf() : undefined;
+        const { cost_usd: cost, assumed_cost_usd: assumed } = (used ?? {}) as IDataObject;
+        const limit = cost === null && assumed === undefined ? limitOf() : undefined;
         if (limit === undefined) return;
-        const message = `${UNPRICED} "${model as string}", so ${limit} does not cover it. Add Rate Limit: Report Usage with its Cost after this node.`;
+        const message = `${UNPRICED} the request to "${model as string}", so ${limit} does not cover it. Add Rate Limit: Report Usage with its Cost after this node.`;
         hintOnce(context, message, 'warning');
       },
     }),

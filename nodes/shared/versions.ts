@@ -142,6 +142,8 @@ const SINCE = {
   metersWholeTask: 4,
   /** When Budget Is Exhausted holds the queue by default, instead of dead-lettering each task. */
   holdsAtBudget: 4,
+  /** A model without a price counts against budgets at an assumed price, instead of being rejected. */
+  assumesPrices: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

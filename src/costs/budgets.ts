@@ -6,11 +6,10 @@ import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
-import { readTask } from '../redis/taskRecord';
 import { bookAbandonedRequests } from './inFlight';
 import { dayIn, daysOfMonth, endOf, monthOf, UTC } from './periods';
 import { KEEP_MS, recordNotSent } from './recordCosts';
-import { costOfSwarm, type Swarm } from './swarms';
+import { costOfSwarm, costOfTask, type Swarm } from './swarms';
 
 /*
  * Enforces budgets across processes. Before an LLM request is sent, its estimated cost is reserved atomically in all of
@@ -183,7 +182,7 @@ async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise
   const all = budgets.map(async (budget): Promise<Limit> => {
     const { name, limit, isMonthly, task, swarm } = budget;
     const period = isMonthly ? 'month' : 'day';
-    const ofTask = task && (await readTask(redis, task, 'cost')).cost;
+    const ofTask = task && (await costOfTask(redis, task));
     const spent = swarm ? await costOfSwarm(redis, swarm) : ofTask;
     return { name, limit, period, spent, reservedName: reservedName(budget) };
   });

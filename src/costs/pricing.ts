@@ -7,6 +7,7 @@ import type { Provider } from '../domain/providers/provider';
 import { PROVIDERS } from '../domain/providers/table';
 import { DOLLAR } from '../domain/usage';
 import type { WithRedis } from '../redis/client';
+import { readAlias, storeAlias } from './aliases';
 import { baseRatesOf } from './bill';
 import { Gateway } from './gateways';
 import { bundledList, findEntry, isClosedModel, type ListEntry, type PriceList } from './priceList';
@@ -66,12 +67,15 @@ export interface Pricing {
 
 export interface PricingOptions {
   readonly model: Omit<PricedModel, 'names'>;
+  /** Identifies the account or server. Without it, the model behind an alias is not remembered. */
+  readonly account?: string | undefined;
   /** Custom prices, which override the price lists. */
   readonly ownPrices: OwnPrices | undefined;
   readonly withRedis: WithRedis;
   /**
    * The request that is about to be sent. Set only if a budget applies, because the request then needs a price. If no
-   * price is found, `loadPricing` tries again without using its cached data about the LLM gateway.
+   * price is found, `loadPricing` tries again without using its cached data about the LLM gateway, and looks
+   * for an alias.
    */
   readonly required?: ModelRequest | undefined;
 }
@@ -80,6 +84,8 @@ export interface PricingOptions {
 interface Knowledge {
   readonly lists: readonly PriceList[];
   readonly gateway?: Gateway | undefined;
+  /** The model that last responded under the requested name, if that name has no price. */
+  readonly lastResponder?: string | undefined;
   readonly unavailable?: UnavailableError | undefined;
 }
 
@@ -100,14 +106,16 @@ export async function loadPricing(options: PricingOptions): Promise<Pricing> {
 }
 
 async function readPricing(options: PricingOptions, isFresh: boolean): Promise<Pricing> {
-  const { model, ownPrices, withRedis } = options;
+  const { model, account, ownPrices, withRedis, required } = options;
+  const alias = isFresh && account && required ? { account, name: required.model } : undefined;
   const address = !ownPrices && model.provider === COMPATIBLE ? model.address : undefined;
   const reading = withRedis(async (redis): Promise<Knowledge> => {
-    const [lists, gateway] = await Promise.all([
+    const [lists, gateway, lastResponder] = await Promise.all([
       priceListsInUse(redis),
       address === undefined ? undefined : Gateway.load(redis, withRedis, address, isFresh),
+      alias && readAlias(redis, alias),
     ]);
-    return { lists, gateway };
+    return { lists, gateway, lastResponder };
   });
   const late = () =>
     new UnavailableError('timeout', 'Redis did not return the price list in time', 'Try again.');
@@ -126,7 +134,8 @@ class ModelPricing implements Pricing {
     private readonly knowledge: Knowledge,
   ) {}
 
-  quote(request: ModelRequest): Quote {
+  quote(asked: ModelRequest): Quote {
+    const request = { ...asked, model: this.knowledge.lastResponder ?? asked.model };
     const { model, input, serviceTier } = request;
     const at = currentTime();
     const ofPrompt = this.tariffOf(model, { input, serviceTier, at });
@@ -166,13 +175,27 @@ class ModelPricing implements Pricing {
       return { cost, isEstimate: false };
     }
     if (used.output === undefined) return undefined;
-    const calculated = this.calculate(request, used, respondingModel);
+    const calculated = this.calculate(request, used, this.responderOf(model, respondingModel));
     // A gateway's earlier costs per token say nothing about seconds or pages.
     if (calculated || used.units) return calculated;
     const cost = gateway?.estimate(model, used);
     if (cost !== undefined) return { cost, isEstimate: true };
     if (used.by === 'provider') gateway?.noteUnpriced(model);
     return undefined;
+  }
+
+  /** Remembers the model behind an unlisted name. If the response does not reveal it, returns the remembered one. */
+  private responderOf(name: string, responding = name): string | undefined {
+    const { account, ownPrices, withRedis } = this.options;
+    const { lastResponder } = this.knowledge;
+    if (responding === name) return lastResponder;
+    // An unlisted model replaces a listed one too, because the alias may have been pointed elsewhere.
+    const isAlias = !this.entryOf(name) && (lastResponder ?? this.entryOf(responding));
+    if (account && !ownPrices && isAlias) {
+      // After a failed write, the next response tries again.
+      withRedis((redis) => storeAlias(redis, { account, name }, responding)).catch(() => undefined);
+    }
+    return responding;
   }
 
   /** Calculates the cost from the usage, at custom or list prices. */

@@ -8,7 +8,7 @@ import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { DAYS_KEPT, HISTORY_TTL_MS, maintainHistory } from './history';
 import { monthOf, UTC } from './periods';
-import { addToSwarm, groupJoinedBy, readLineage } from './swarms';
+import { addAssumedToSwarm, addToSwarm, groupJoinedBy, readLineage, swarmRootedAt } from './swarms';
 
 /** The usage of one LLM request, and the tasks, workflow, tenant and budgets it is charged to. */
 export interface PaidCall {
@@ -28,6 +28,8 @@ export interface PaidCall {
   /** The ID of the request's budget reservation. */
   readonly reservation?: string | undefined;
   readonly used: Omit<Usage, 'shared'>;
+  /** What an unpriced request counts against budgets, in billionths of a dollar. No report includes it. */
+  readonly assumed?: number | undefined;
   /** Whether `used` is an estimate. */
   readonly isEstimate?: boolean | undefined;
   /** Date of the price list from which the cost comes, such as `2026-10-15`. */
@@ -101,8 +103,9 @@ export async function recordTracked(
 /** The usage counters to record, including the number of requests whose cost is an estimate. */
 export type Amounts = Omit<RequestUsage, 'list_date'>;
 
-export const bookedAmounts = ({ used, isEstimate }: PaidCall): Amounts => ({
+export const bookedAmounts = ({ used, assumed = 0, isEstimate }: PaidCall): Amounts => ({
   ...used,
+  assumed,
   estimated: isEstimate ? used.calls : 0,
 });
 
@@ -133,14 +136,19 @@ async function record(
   // Add the cost to the swarm's total before `addToDay` releases the request's budget reservation. In the opposite
   // order, the cost would briefly count as neither reserved nor spent.
   if (swarm) await persist(withRedis, (redis) => addToSwarm(redis, swarm, usage.cost, tracking));
+  if (swarm && usage.assumed)
+    await persist(withRedis, (redis) => addAssumedToSwarm(redis, swarm, usage.assumed, tracking));
   const costs = totals.flatMap(({ total }) => total ?? []);
   return await persist(withRedis, (redis) => addToDay(redis, call, usage, costs, tracking));
 }
 
-type RequestUsage = Omit<StoredUsage, 'shared' | 'unmetered'>;
+type RequestUsage = Omit<StoredUsage, 'shared' | 'unmetered'> & { readonly assumed: number };
 
 /** One task's share of a request's usage. `unmetered` is JSON in the format described in `usageFields.lua`. */
-type Share = Partial<Omit<StoredUsage, 'unmetered'>> & { readonly unmetered?: string };
+type Share = Partial<Omit<StoredUsage, 'unmetered'>> & {
+  readonly unmetered?: string;
+  readonly assumed?: number;
+};
 
 /** A task's cost so far, under the task's name in the day's ranking. */
 interface TaskTotal {
@@ -186,6 +194,7 @@ export async function addToTask(
 ): Promise<{ readonly total?: TaskTotal; readonly swarmLimit?: number | undefined }> {
   const { queueId, key, fingerprint, fence } = task;
   const usage = amountsOf(share, USED);
+  const assumed = share.assumed ? [{ name: 'assumed_cost', amount: String(share.assumed) }] : [];
   const [cost, group, rootOf] = await persist(withRedis, (redis) =>
     addUsageScript.run(
       redis,
@@ -193,7 +202,7 @@ export async function addToTask(
         hash: redis.keys.task(queueId, key),
         markers: step ? [redis.keys.costEstimate(id, task)] : [],
       },
-      { identity: 'fingerprint', prefix: fingerprint, fence, step, usage },
+      { identity: 'fingerprint', prefix: fingerprint, fence, step, usage: [...usage, ...assumed] },
     ),
   );
   const child = parseMembership(group);
@@ -227,7 +236,7 @@ async function rollUp(
   rootOf: string | undefined,
   share: Share,
 ): Promise<number | undefined> {
-  const { cost } = share;
+  const { cost, assumed } = share;
   const above = groupJoinedBy(task) ?? child;
   const lineage = above && (await persist(withRedis, (redis) => readLineage(redis, above)));
   const { swarm = rootOf, ancestors = [] } = lineage ?? {};
@@ -243,6 +252,10 @@ async function rollUp(
   };
   await Promise.all([
     swarm && cost !== undefined && persist(withRedis, (redis) => addToSwarm(redis, swarm, cost)),
+    assumed &&
+      persist(withRedis, (redis) =>
+        addAssumedToSwarm(redis, swarm || swarmRootedAt(task), assumed),
+      ),
     child && persist(withRedis, (redis) => addToChild(redis, child, false)),
     ...outer.map((one) => persist(withRedis, (redis) => addToChild(redis, one, true))),
     ...ancestors.map(({ queueId, key, fingerprint, fence }) =>
@@ -261,7 +274,7 @@ async function rollUp(
 async function addToDay(
   redis: RedisClient,
   call: Omit<PaidCall, 'used'>,
-  usage: RequestUsage,
+  { assumed, ...usage }: RequestUsage,
   tasks: readonly TaskTotal[],
   { id, step }: Tracking,
 ): Promise<boolean> {
@@ -288,6 +301,7 @@ async function addToDay(
       request: id,
       step,
       cost: usage.cost,
+      charged: usage.cost + assumed,
       tenant,
       timeZone,
       workflowField: `workflow\n${workflow.id}\nname`,
@@ -378,6 +392,7 @@ const recordCostsScript = luaScript(__dirname, 'recordCosts', {
     request: lua.optional(lua.text),
     step: STEP,
     cost: lua.numeral,
+    charged: lua.numeral,
     tenant: lua.optional(lua.text),
     timeZone: lua.text,
     workflowField: lua.text,

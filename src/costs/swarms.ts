@@ -74,6 +74,10 @@ const idOf = (...identity: readonly unknown[]): string =>
  */
 export const swarmOfExecution = (name: string): string => idOf(name);
 
+/** Returns the ID of the swarm that a task without a parent starts when it fans out. */
+export const swarmRootedAt = ({ queueId, key, since }: SwarmTask): string =>
+  idOf(queueId, key, since);
+
 export const groupJoinedBy = ({ key, rights }: SwarmTask): GroupName | undefined =>
   mayJoin(rights) ? readJoinKey(key) : undefined;
 
@@ -96,7 +100,7 @@ async function locate(redis: RedisClient, task: SwarmTask) {
   const child = parseMembership(record.membership);
   const joined = groupJoinedBy(task);
   const lineage = await readLineage(redis, joined ?? child);
-  const swarm = lineage?.swarm ?? record.swarm ?? idOf(task.queueId, task.key, task.since);
+  const swarm = lineage?.swarm ?? record.swarm ?? swarmRootedAt(task);
   return { record, child, isJoin: joined !== undefined, lineage, swarm };
 }
 
@@ -192,14 +196,21 @@ export async function startLineage(
   return { swarm, limit: lowest(lineage?.limit, ownLimit), ancestors };
 }
 
-/** Returns a swarm's total cost so far, in billionths of a dollar. */
+/** Returns what a task has spent of its budget, in billionths of a dollar. */
+export async function costOfTask(redis: RedisClient, task: TaskName): Promise<number> {
+  const { cost, assumedCost } = await readTask(redis, task, 'cost', 'assumedCost');
+  return cost + assumedCost;
+}
+
+/** Returns what a swarm has spent of its budget, in billionths of a dollar. */
 export async function costOfSwarm(redis: RedisClient, { swarm, root }: Swarm): Promise<number> {
   const ledger = redis.keys.swarm(swarm);
-  const [[cost, rootCost], own] = await Promise.all([
+  const [[cost, rootCost], assumed, own = 0] = await Promise.all([
     redis.ask((client) => client.hmget(ledger, 'cost', 'root_cost')),
-    root && readTask(redis, root, 'cost'),
+    redis.ask((client) => client.hget(redis.keys.assumedOfSwarm(swarm), 'cost')),
+    root && costOfTask(redis, root),
   ]);
-  return Math.max(Number(cost) + Number(rootCost), own?.cost ?? 0);
+  return Math.max(Number(cost) + Number(rootCost) + Number(assumed), own);
 }
 
 /**
@@ -212,12 +223,39 @@ export async function addToSwarm(
   redis: RedisClient,
   swarm: string,
   cost: number,
-  tracking?: { readonly id: string; readonly step?: 'book' | 'revoke' },
+  tracking?: Tracking,
 ): Promise<void> {
-  const ledger = redis.keys.swarm(swarm);
-  const { id = '', step } = tracking ?? {};
+  await addToLedger(redis, redis.keys.swarm(swarm), { cost, keepMs: UNLIMITED_MS }, tracking);
+}
+
+/** Like `addToSwarm`, for the assumed cost of unpriced requests, which only the swarm's budget reads. */
+export async function addAssumedToSwarm(
+  redis: RedisClient,
+  swarm: string,
+  cost: number,
+  tracking?: Tracking,
+): Promise<void> {
+  await addToLedger(
+    redis,
+    redis.keys.assumedOfSwarm(swarm),
+    { cost, keepMs: LIMITED_MS },
+    tracking,
+  );
+}
+
+interface Tracking {
+  readonly id: string;
+  readonly step?: 'book' | 'revoke';
+}
+
+async function addToLedger(
+  redis: RedisClient,
+  ledger: string,
+  addition: { readonly cost: number; readonly keepMs: number },
+  { id, step }: Tracking = { id: '' },
+): Promise<void> {
   const keys = { ledger, markers: [`${ledger}:cost-estimate:${id}`] };
-  await updateSwarmScript.run(redis, keys, { keepMs: UNLIMITED_MS, cost, step });
+  await updateSwarmScript.run(redis, keys, { ...addition, step });
 }
 
 async function updateLedger(

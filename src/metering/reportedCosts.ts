@@ -14,7 +14,7 @@ export interface CostReport {
 
 type Tokens = Pick<CostReport, 'input' | 'cached' | 'output'>;
 
-const REPLACED = ['input', 'cached', 'output', 'cost', 'unpriced', 'estimated'] as const;
+const REPLACED = ['input', 'cached', 'output', 'cost', 'assumed', 'unpriced', 'estimated'] as const;
 
 const amountsOf = (amount: (name: (typeof REPLACED)[number]) => number): Amounts =>
   ({ calls: 0, ...Object.fromEntries(REPLACED.map((name) => [name, amount(name)])) }) as Amounts;
@@ -48,6 +48,7 @@ export async function bookReport(
   const after = {
     ...tokens,
     cost: price?.cost ?? before.cost,
+    assumed: price ? 0 : before.assumed,
     unpriced: price ? 0 : earlier ? before.unpriced : calls,
     estimated: price?.isEstimate ? calls : 0,
   };

@@ -13,7 +13,6 @@ import { type Amounts, type PaidCall, recordNotSent } from '../costs/recordCosts
 import { swarmOfExecution, swarmOfRootExecution, swarmOfTask } from '../costs/swarms';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import type { LiveToken } from '../domain/task';
-import { DOLLAR } from '../domain/usage';
 import type { WithRedis } from '../redis/client';
 import { reportOutcomeWithRetry } from '../tasks/reportOutcome';
 import {
@@ -23,8 +22,6 @@ import {
   BudgetRefusal,
   type BudgetSettings,
   busy,
-  labelIn,
-  misconfigured,
   type Payer,
   type Rejection,
   swarmBudget,
@@ -32,6 +29,7 @@ import {
   usedUp,
 } from './budgetRules';
 import { bookReport, type CostReport } from './reportedCosts';
+import { assumedCost, describeAssumedPrice, withoutPrice } from './unpricedModels';
 
 export interface RequestCostsOptions
   extends PricingOptions, Pick<PaidCall, 'workflow' | 'tenant' | 'tasks'> {
@@ -51,6 +49,8 @@ export interface RequestCostsOptions
    * the same node that makes the request.
    */
   readonly pricesIn?: string | undefined;
+  /** Whether an unpriced model counts against budgets at an assumed price. Otherwise a budget rejects its requests. */
+  readonly assumesPrices?: boolean | undefined;
   /** Runs before each reservation, and may throw to prevent the request. */
   check?(budgets: readonly AppliedBudget[]): void;
 }
@@ -60,12 +60,6 @@ export interface RequestCostsOptions
  * report.
  */
 const UNBOUNDED_OUTPUT = 16_384;
-
-/**
- * Deliberately high prices in dollars per token. They are used to reserve budget for a request whose cost is only known
- * once the provider responds.
- */
-const ASSUMED_PRICE = { input: 15e-6, output: 75e-6 } as const;
 
 /** The largest output token count seen in this process, by workflow and model. */
 const longestResponses = new Map<string, number>();
@@ -257,18 +251,17 @@ export class RequestCosts {
         await this.requireLeft(1, budgets, wait);
         return undefined;
       }
-      const { pricesIn } = this.options;
-      const lacking = pricesIn === undefined ? 'is empty' : 'does not list this model';
-      throw misconfigured(
-        `${labelIn('Prices', pricesIn)} ${lacking}, and no price is published for "${request.model}", so its budget cannot be enforced`,
-        "Enter the model's rates in Prices, or 0 for a free model. For a LiteLLM alias, you can instead send one request without a budget: the costs that LiteLLM reports are used from then on.",
-      );
+      if (!this.options.assumesPrices) throw withoutPrice(request.model, this.options.pricesIn);
     }
-    const assumed = request.input * ASSUMED_PRICE.input + output * ASSUMED_PRICE.output;
     const { least, most, isBound, listDate } =
       quote.kind === 'priced'
         ? quote
-        : { least: 0, most: Math.round(assumed * DOLLAR), isBound: false, listDate: undefined };
+        : {
+            least: 0,
+            most: assumedCost(request.input, output),
+            isBound: false,
+            listDate: undefined,
+          };
     if (most === 0) return undefined;
     // Normally the budget must cover the request's maximum cost (`most`). If the cost has no upper bound, `most` is
     // only a guess, so the budget need only cover the cost of the prompt (`least`).
@@ -276,13 +269,20 @@ export class RequestCosts {
     const asked = { budgets, cost: most, required, timeZone };
     const result = await waitForBudgets(withRedis, asked, wait);
     switch (result.kind) {
-      case 'reserved':
-        return { ...result, output, price: { cost: most, isEstimate: true, listDate } };
+      case 'reserved': {
+        const price =
+          quote.kind === 'unpriced' ? undefined : { cost: most, isEstimate: true, listDate };
+        return { ...result, output, price };
+      }
       case 'timed_out':
         throw busy();
       case 'used_up': {
         const cost = isBound ? most : least || undefined;
-        throw this.refusalOf(result, { cost });
+        const effect =
+          quote.kind === 'unpriced'
+            ? `The model was not called. ${describeAssumedPrice(request.model, this.options.pricesIn)}`
+            : undefined;
+        throw this.refusalOf(result, { cost, effect });
       }
     }
   }
@@ -308,7 +308,8 @@ export async function reportRefusal(
 interface Reserved {
   readonly reservation: BudgetReservation;
   readonly output: number;
-  readonly price: Price;
+  /** Undefined if the model has no price. */
+  readonly price: Price | undefined;
 }
 
 /** The usage and cost to record for an LLM request. */
@@ -316,6 +317,8 @@ export interface Booking {
   readonly used: Partial<CallUsage>;
   /** Undefined when the cost is not known. */
   readonly price: Price | undefined;
+  /** See `PaidCall`. */
+  readonly assumed?: number | undefined;
 }
 
 /** Tracks one request's cost from its budget reservation until it is recorded. `book` and `release` never reject. */
@@ -349,21 +352,22 @@ export class Charge {
       const output = reserved?.output ?? expectedOutput;
       const used = { input: request.input, output, by: 'estimate' } as const;
       const price = reserved?.price ?? this.pricing.price(request, used);
-      this.estimate = { used, price: price && { ...price, isEstimate: true } };
+      this.estimate = price ? { used, price: { ...price, isEstimate: true } } : this.unpriced(used);
     }
     this.inFlight = trackRequest(this.withRedis, this.callOf(this.estimate));
   }
 
   /**
-   * Prices a finished request. If no price is known, the reserved amount is charged, so that the request cannot bypass
-   * its budget.
+   * Prices a finished request. If its cost is unknown, the reserved amount or the assumed price is charged, so that the
+   * request cannot bypass its budget.
    */
   bookingOf(used: CallUsage, respondingModel?: string): Booking {
     const price = this.pricing.price(this.request, used, respondingModel);
     // Do not estimate an image or audio request's cost from its reservation, which is merely the price of a long text
     // response.
     const reserved = this.request.mayBeUnpriced ? undefined : this.reserved;
-    return { used, price: price ?? reserved?.price };
+    const known = price ?? reserved?.price;
+    return known || !reserved ? { used, price: known } : this.unpriced(used);
   }
 
   async book(booking: Booking): Promise<void> {
@@ -389,12 +393,22 @@ export class Charge {
     await releasing?.catch(() => undefined);
   }
 
-  callOf({ used: { input = 0, cached = 0, output = 0 }, price }: Booking): PaidCall {
+  callOf({ used: { input = 0, cached = 0, output = 0 }, price, assumed }: Booking): PaidCall {
     return {
       ...this.payers,
       used: { calls: 1, input, cached, output, cost: price?.cost ?? 0, unpriced: price ? 0 : 1 },
       isEstimate: price?.isEstimate,
       listDate: price?.listDate,
+      ...(assumed !== undefined && { assumed }),
+    };
+  }
+
+  private unpriced(used: CallUsage): Booking {
+    const { reserved } = this;
+    return {
+      used,
+      price: undefined,
+      assumed: reserved && assumedCost(used.input, used.output ?? reserved.output),
     };
   }
 }

@@ -413,6 +413,10 @@ export class Keys {
   readonly priceList = () => `${this.base}:price-list`;
   /** Hash: the costs that an LLM gateway has reported, by model. */
   readonly gateway = (urlHash: string) => `${this.base}:gateway:${urlHash}`;
+  /** String: the listed model that last responded under a deployment's or alias's name. See `aliases.ts`. */
+  readonly alias = (hash: string) => `${this.base}:alias:${hash}`;
+  /** Hash: like the ledger of a swarm, for the assumed cost of its unpriced requests. */
+  readonly assumedOfSwarm = (swarm: string) => `${this.base}:assumed-cost:{${swarm}}`;
 
   /**
    * Hash: records which daily costs have been added to the monthly totals, and which were lost. See `surveyDays.lua`.

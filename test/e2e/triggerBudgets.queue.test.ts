@@ -1,7 +1,10 @@
 import { getTask, queueIdOfQueue, stopTask, withRedis } from '../../src';
+import { listenOnLoopback, readBody } from '../support/loopback';
+import { atVersion } from '../support/nodeParameters';
+import { byId } from '../support/shapes/steps';
 import { until } from '../support/until';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
-import { type AgentWorld, chainRoot, openAiModel, startAgentWorld } from './agentWorld';
+import { type AgentWorld, aiNode, chainRoot, openAiModel, startAgentWorld } from './agentWorld';
 
 /*
  * Tests the trigger's Prices and Budget fields with chat models. `metering.*.test.ts` covers the other kinds of nodes.
@@ -23,7 +26,11 @@ beforeAll(async () => {
   ]);
   const trigger = world.node.trigger('own', {
     prices: PRICES,
-    budget: { maxCostPerTask: '={{ $json.data.limit }}', maxCostPerTenant: 0.25 },
+    budget: {
+      maxCostPerTask: '={{ $json.data.limit }}',
+      maxCostPerTenant: 0.25,
+      ifUsedUp: 'dead_letter',
+    },
   });
   const isIntent = (intent: string) => world.node.when(`${intent}?`, '={{ $json.intent }}', intent);
   const limited = chain('Limited', undefined, {});
@@ -150,20 +157,89 @@ test.concurrent("a sub-workflow's requests count toward the caller's tenant budg
   });
 });
 
-test.concurrent.each([
-  ['no-limit', { data: {} }, 'Max Cost per Task has an expression that returned no value'],
-  ['no-price', { intent: 'unpriced' }, 'Prices of "Trigger" does not list this model'],
-])(
-  'a budget that cannot be enforced fails the task without a retry: %s',
-  async (id, more, message) => {
-    expect(await run(id, 'dead_lettered', more)).toMatchObject({
-      requests: 0,
-      reason: 'execution_failed',
-      failed_attempts: 0,
-      message: expect.stringContaining(message),
+test.concurrent('a budget that cannot be enforced fails the task without a retry', async () => {
+  expect(await run('no-limit', 'dead_lettered', { data: {} })).toMatchObject({
+    requests: 0,
+    reason: 'execution_failed',
+    failed_attempts: 0,
+    message: expect.stringContaining('Max Cost per Task has an expression that returned no value'),
+  });
+});
+
+test.concurrent(
+  'a model without a price runs under a budget, stays unpriced, and warns',
+  async () => {
+    expect(await run('no-price', 'done', { intent: 'unpriced' })).toMatchObject({
+      usage: { calls: 1, cost_usd: null, unpriced_calls: 1 },
     });
+    const runs = await until('the saved execution', async () =>
+      (await world.n8n.api.executions({ workflowId, status: 'success' }))
+        .map(({ data }) => data?.resultData.runData['Unpriced Model'])
+        .find(Boolean),
+    );
+    expect(runs[0]?.hints?.filter(({ message }) => message.includes('No price'))).toMatchObject([
+      { message: expect.stringMatching(/assume \$15 .* Options > Prices of "Trigger"/) },
+    ]);
   },
 );
+
+test.concurrent('a version 3 trigger with a budget rejects a model without a price', async () => {
+  const trigger = atVersion(world.node.trigger('old', { budget: { maxCostPerTask: 1 } }), 3);
+  await publishAs('old', [trigger], chain('Chain'), inTurn('Trigger', 'Chain'));
+  expect(await run('old', 'dead_lettered', {}, 'old')).toMatchObject({
+    requests: 0,
+    message: expect.stringContaining('Prices of "Trigger" does not list this model'),
+  });
+});
+
+test.concurrent("Ollama's nodes cost nothing, even under a budget of 0", async () => {
+  const server = await listenOnLoopback(async (request, response) => {
+    await readBody(request);
+    const message = { role: 'assistant', content: 'Hi' };
+    const reply = {
+      message,
+      response: 'Hi',
+      embeddings: [[1, 0]],
+      done: true,
+      prompt_eval_count: 7,
+      eval_count: 3,
+    };
+    response.setHeader('content-type', 'application/json').end(`${JSON.stringify(reply)}\n`);
+  });
+  try {
+    const data = { baseUrl: server.url };
+    const credentials = {
+      ollamaApi: await world.n8n.api.createCredential({ name: 'local', type: 'ollamaApi', data }),
+    };
+    const local = (name: string, type: string, parameters: object = { model: 'llama3' }) =>
+      aiNode(name, type, 1, { ...parameters }, credentials);
+    const [plain, limited] = [chain('Plain', 'Hi'), chain('Limited', 'Hi', {})];
+    plain.nodes[1] = local('Plain Model', 'lmChatOllama');
+    limited.nodes[1] = local('Limited Model', 'lmOllama');
+    const nodes = [
+      world.node.trigger('local', { budget: { maxCostPerDay: 0 } }),
+      local('Vendor', 'ollama', {
+        modelId: byId('llama3'),
+        messages: { values: [{ content: 'Hi' }] },
+      }),
+      aiNode('Store', 'vectorStoreInMemory', 1.3, {
+        mode: 'load',
+        prompt: 'Hi',
+        memoryKey: byId('local'),
+      }),
+      local('Embeddings', 'embeddingsOllama'),
+    ];
+    await publishAs('local', nodes, joined(plain, limited), [
+      ...inTurn('Trigger', 'Plain', 'Limited', 'Vendor', 'Store'),
+      { from: 'Embeddings', to: 'Store', as: 'ai_embedding' },
+    ]);
+    const { usage } = await run('local', 'done', {}, 'local');
+    expect(usage).toMatchObject({ calls: 4, cost_usd: 0 });
+    expect(usage).not.toHaveProperty('unpriced_calls');
+  } finally {
+    await server.stop();
+  }
+});
 
 test.concurrent('stopping a task aborts its request', async () => {
   await send('own', 'hangs');
@@ -193,7 +269,9 @@ test.concurrent('each task in a batch is charged for its own LLM requests', asyn
     typeVersion: 3,
     parameters: { batchSize: 1, options: {} },
   };
-  const unused = chain('Unused', undefined, { budget: { maxCostPerDay: 0.25 } });
+  const unused = chain('Unused', undefined, {
+    budget: { maxCostPerDay: 0.25, ifUsedUp: 'dead_letter' },
+  });
   await publishAs('batch', [trigger, loop], joined(chain('Each'), unused), [
     ...inTurn('Trigger', 'Loop'),
     { from: 'Loop', output: 1, to: 'Each' },

@@ -1,4 +1,4 @@
-import { COMPATIBLE, fieldsIn, providerOfNode } from '../../../src/internal';
+import { COMPATIBLE, fieldsIn, providerNamed, providerOfNode } from '../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../internals/interceptModel';
 import type { BlockingCallback, Message, StartParams } from '../../internals/langchain';
 import { addCallback } from '../../internals/modelCallbacks';
@@ -44,8 +44,11 @@ export function meterModel(
   // Prices are looked up by base URL. For the node of a router such as OpenRouter, always pass the router's own URL, so
   // that its prices also apply behind a proxy.
   const router = nodeTypes.map((type) => providerOfNode(type)?.router).find(Boolean);
+  const provider = providerOf(model);
   const endpoint: Endpoint = {
-    provider: providerOf(model),
+    provider,
+    isFree:
+      providerNamed(provider)?.isLocal ?? nodeTypes.some((type) => providerOfNode(type)?.isLocal),
     address: router?.address ?? baseUrlOf(model),
     isIdentified: hasIdentity(model),
     rateLimitOf: (modelName) => limitNameOf(model, modelName),

@@ -1,4 +1,11 @@
-import { type Fields, fieldsIn, firstIn, nameOfRequest, type PaidApi } from '../../../src/internal';
+import {
+  type Fields,
+  fieldsIn,
+  firstIn,
+  nameOfRequest,
+  type PaidApi,
+  providerOfCredential,
+} from '../../../src/internal';
 import { gatewayFor, limitName } from '../../internals/modelIdentity';
 import type { Endpoint } from '../llmRequest';
 
@@ -33,6 +40,7 @@ export function endpointOf(target: Target): Endpoint {
     provider,
     address: target.api.baseUrl,
     isIdentified: true,
+    isFree: providerOfCredential(target.credentialType ?? '')?.isLocal,
     rateLimitOf: (model) => limitName(provider, model, key, account),
     gateway: gatewayFor(provider, key, target.api.baseUrl),
   };

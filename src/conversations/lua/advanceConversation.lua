@@ -110,7 +110,7 @@ local function seal(messages, is_expired)
   -- If a new message made the previous task restart (restart mode), this task replaces it and inherits its LLM
   -- usage and cost.
   if not is_expired and conversation.previous_run and redis.call('HGET', task_key(conversation.previous_run), 'withdrawn') then
-    for field, value in pairs(read_fields(task_key(conversation.previous_run), unpack(USAGE_FIELDS))) do redis.call('HSET', key, field, value) end
+    for field, value in pairs(read_fields(task_key(conversation.previous_run), 'assumed_cost', unpack(USAGE_FIELDS))) do redis.call('HSET', key, field, value) end
   end
   update({
     run = run, fingerprint = ARG.random, messages = table.concat(names, ' '), sealed_at = int(now_ms), publish_at = 0, renewed_at = 0,

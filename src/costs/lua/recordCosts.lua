@@ -5,6 +5,7 @@
 -- KEY.marker, ARG.step: see `may_apply`.
 -- ARG.keepMs: the TTL of the day's budgets and tasks. ARG.historyMs: the TTL of its other keys.
 -- ARG.dayPrefixes, ARG.totalPrefixes: the prefixes of the fields to update in `KEY.usage` and in `KEY.totals`.
+-- ARG.charged: what counts against budgets. Unlike `ARG.cost`, it includes an assumed price.
 -- ARG.tasks: each task's total cost so far.
 -- Reply: 1 if another process may have recorded the request's estimated cost, else 0.
 -- include costs/runningCosts
@@ -31,11 +32,11 @@ add(KEY.totals, ARG.totalPrefixes)
 -- each `revoke`, so that `surveyDays.lua` does not mistake the difference for expired data.
 if ARG.step == 'revoke' then redis.call('HINCRBY', KEY.totals, 'revoked', 1) end
 for _, name in ipairs(ARG.budgets) do
-  local spent, limit = redis.call('ZINCRBY', day.budgets, ARG.cost, name), tonumber(redis.call('HGET', day.limits, name) or 0)
+  local spent, limit = redis.call('ZINCRBY', day.budgets, ARG.charged, name), tonumber(redis.call('HGET', day.limits, name) or 0)
   if limit > 0 then redis.call('ZADD', day.shares, spent / limit, name) end
   -- The monthly spend stored here is only for alerts and the dashboard. `reserveBudgets.lua` sums the days instead.
   local month_limit = tonumber(redis.call('HGET', month.limits, name) or 0)
-  if month_limit > 0 then redis.call('ZADD', month.shares, redis.call('ZINCRBY', month.budgets, ARG.cost, name) / month_limit, name) end
+  if month_limit > 0 then redis.call('ZADD', month.shares, redis.call('ZINCRBY', month.budgets, ARG.charged, name) / month_limit, name) end
 end
 if ARG.tenant then
   redis.call('ZINCRBY', KEY.tenants, ARG.cost, ARG.tenant)
