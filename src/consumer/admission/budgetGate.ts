@@ -60,6 +60,9 @@ export class BudgetGate implements Limit {
       subscribe: () =>
         this.holds.listen((scope) => {
           this.tasks.isInUse = true;
+          // The budget may have rejected another task while the trial waits for a later limit.
+          for (const trial of this.trials)
+            if (this.scopesOf(trial.task).includes(scope)) this.trials.delete(trial);
           wake(lineOf(scope));
         }),
       run: async () => {

@@ -125,11 +125,10 @@ export async function publishShape(
       await world.plain.publish(queue, { task_id: key, intent: 'read', data });
       await endOfTask(world, queue, key, whileWaiting);
       // Also wait for the execution, which can keep running and sending requests after its task is dead-lettered.
-      const hasEnded = ({ status }: { status: string }) =>
-        !['new', 'running', 'waiting'].includes(status);
-      await until(`The executions of ${queue}`, async () =>
-        (await world.n8n.api.executions({ workflowId })).every(hasEnded),
-      );
+      for (const status of ['waiting', 'new', 'running'] as const) {
+        const unfinished = () => world.n8n.api.executions({ workflowId, status });
+        await until(`The executions of ${queue}`, async () => (await unfinished()).length === 0);
+      }
       return {
         task: await readTask(world, queue, key),
         calls: provider.calls.slice(first),
