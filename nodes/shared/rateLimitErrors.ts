@@ -3,6 +3,7 @@ import type { INode, NodeOperationError } from 'n8n-workflow';
 import {
   type CallResult,
   type Constraint,
+  PAUSED_BY_A_PERSON,
   type RateLimitLimits,
   ValidationError,
   type Waits,
@@ -41,7 +42,9 @@ export function refusalError(
       const ms = Math.max(1000, last.kind === 'paused' ? PAUSED_MS : last.ms);
       const message = `Rate limit "${rateLimit}" ${describeWait(last, waitedMs, limits)} (HTTP 429, try again in ${Math.ceil(ms / 1000)} s)`;
       const description =
-        'The model was not called. Lower Parallel Tasks in Agent Swarm Trigger, raise Max Wait, or raise the limit if the provider allows it.';
+        last.kind === 'paused'
+          ? 'The model was not called. Resume the rate limit.'
+          : 'The model was not called. Lower Parallel Tasks in Agent Swarm Trigger, raise Max Wait, or raise the limit if the provider allows it.';
       return Object.assign(nodeError(node, { message, description }), { httpCode: '429' });
     }
     case 'oversized': {
@@ -80,7 +83,7 @@ function describeWait(last: Waits, waitedMs: number, limits: RateLimitLimits | u
     case 'warming_up':
       return 'is warming up, because Redis may have lost earlier requests';
     case 'paused':
-      return 'is paused by a person';
+      return PAUSED_BY_A_PERSON;
   }
 }
 

@@ -39,6 +39,9 @@ export function isServerUnavailable(error: RunError): boolean {
   return httpStatus === 401 || httpStatus >= 500;
 }
 
+/** Part of the error of a request whose rate limit is paused. n8n passes only the message on from an agent. */
+export const PAUSED_BY_A_PERSON = 'is paused by a person';
+
 /** The error of an execution that failed or was stopped. */
 export function errorOf(result: RunResult): RunError | undefined {
   const end = result.kind === 'ended' ? result.end : result;

@@ -395,6 +395,10 @@ export class RateLimits {
     return reply < 0 ? undefined : reply === 1;
   }
 
+  async endLongBlock(name: string): Promise<void> {
+    await pauseRateLimitScript.run(this.redis, this.keysOf(name), { action: 'unblock_long' });
+  }
+
   async state(name: string): Promise<RateLimitState<RateLimitLimits> | undefined> {
     const reply = await readRateLimitScript.run(this.redis, this.keysOf(name), {});
     return reply.length === 0 ? undefined : parseState(reply);

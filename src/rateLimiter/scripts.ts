@@ -134,7 +134,7 @@ export const blockRateLimitScript = luaScript(__dirname, 'blockRateLimit', {
 
 export const pauseRateLimitScript = luaScript(__dirname, 'pauseRateLimit', {
   keys: RATE_LIMIT_KEYS,
-  args: { action: lua.choice<'pause' | 'resume' | 'unblock'>() },
+  args: { action: lua.choice<'pause' | 'resume' | 'unblock' | 'unblock_long'>() },
   reply: lua.reply<-1 | 0 | 1>(),
 });
 

@@ -4,6 +4,8 @@ import { currentTime } from '../core/time';
 import type { ReleaseCause } from '../messages/release';
 import { readBudgetHolds } from '../queues/budgetHolds';
 import { requestTrial } from '../queues/controls';
+import { registeredQueues } from '../queues/queues';
+import { RateLimits } from '../rateLimiter/rateLimits';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
@@ -54,12 +56,14 @@ export async function retryNow(
   queueId: string,
   keys: readonly string[],
 ): Promise<RetryNowResult & { readonly verdicts: ReadonlyMap<string, RetryVerdict> }> {
+  await unblockRateLimits(redis, queueId);
   const released = await release(redis, queueId, [...new Set(keys)], 'request');
   return await conclude(redis, queueId, released);
 }
 
 /** Runs all pending retries of a queue now. Idempotent. */
 export async function retryQueueNow(redis: RedisClient, queueId: string): Promise<RetryNowResult> {
+  await unblockRateLimits(redis, queueId);
   const released = await releaseAll(redis, queueId, 'request');
   const { counts, startsTrial } = await conclude(redis, queueId, released);
   // Omit stale entries of the retry set, whose tasks have since changed state or expired.
@@ -131,6 +135,17 @@ export function reportRetryNow(result: RetryNowResult) {
     trial_started: result.startsTrial,
     message: describeRetryNow(result).join(' '),
   };
+}
+
+/**
+ * Ends the long blocks of the queue's rate limits, such as that after exhausted credits. Otherwise the retries would fail
+ * without asking the provider. A block of up to a minute belongs to ordinary rate limiting, and stays.
+ */
+async function unblockRateLimits(redis: RedisClient, queueId: string): Promise<void> {
+  const rateLimits = new RateLimits(redis);
+  const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
+  const names = [queue?.consumer?.rateLimit ?? [], await rateLimits.ofQueue(queueId)].flat();
+  await Promise.all(names.map((name) => rateLimits.endLongBlock(name)));
 }
 
 async function conclude(redis: RedisClient, queueId: string, verdicts: Map<string, RetryVerdict>) {

@@ -8,7 +8,7 @@ import type {
   TaskOutcomeKind,
 } from '../../domain/outcome';
 import { randomDelay, roundDelay } from '../../rabbitmq/delayQueues';
-import { isServerUnavailable, classifyError } from '../../domain/failures';
+import { classifyError, isServerUnavailable, PAUSED_BY_A_PERSON } from '../../domain/failures';
 
 /**
  * A task's next state. `by` is set if a node decided the state, for example `complete` for Task: Complete. It is absent
@@ -29,8 +29,8 @@ type Decision =
       /** Whether the retry is exempt from both Max Attempts and the limit on snoozes (retries that use no attempt). */
       readonly isFree?: boolean;
       /**
-       * Whether to reset the task's count of snoozes (retries that use no attempt). Set when a budget postpones the
-       * task, because that single delay could use up the total time allowed for snoozes.
+       * Whether to reset the task's count of snoozes (retries that use no attempt). Set when a budget or a pause
+       * postpones the task, because that delay could use up the total time allowed for snoozes.
        */
       readonly snoozesAnew?: boolean;
       readonly error: RunError;
@@ -113,10 +113,7 @@ function reported(
         outcome.afterMs === undefined
           ? retryDelay(error, given, outcome.counts)
           : roundDelay(Math.min(outcome.afterMs, MAX_DELAY_MS));
-      if (outcome.isFree) {
-        const next = beforeDeadline(error, given, delayMs, false);
-        return next.kind === 'retry' ? { ...next, isFree: true, snoozesAnew: true } : next;
-      }
+      if (outcome.isFree) return postpone(error, given, delayMs);
       return outcome.counts ? retry(error, given, delayMs) : snooze(error, given, delayMs);
     }
   }
@@ -138,6 +135,7 @@ function failed(
       // Treat a Retry-After of 0 (a date in the past) as absent.
       const retryAfterMs = Math.min(error.retryAfterMs || Infinity, CLOSED_MS);
       const delayMs = retryDelay({ ...error, retryAfterMs }, given, true);
+      if (error.message.includes(PAUSED_BY_A_PERSON)) return postpone(error, given, delayMs);
       return retryForFree(error, given, delayMs) ?? retry(error, given, delayMs);
     }
     case 'rate_limited':
@@ -189,6 +187,12 @@ function retryForFree(
   if (!given.isEarly && given.attemptInfo.ageMs >= given.policy.maxSnoozeMs) return undefined;
   const next = beforeDeadline(error, given, delayMs, false);
   return next.kind === 'retry' ? { ...next, isFree: true } : next;
+}
+
+/** Returns a retry for a wait that the user chose, such as a budget or a pause. Only the task's deadline limits it. */
+function postpone(error: RunError, given: RetryContext, delayMs: number): NextState {
+  const next = beforeDeadline(error, given, delayMs, false);
+  return next.kind === 'retry' ? { ...next, isFree: true, snoozesAnew: true } : next;
 }
 
 /** Returns a retry, or a dead letter if the task has no attempts left. */

@@ -3,6 +3,7 @@ import { beginCall, rateLimiterFor } from '../../../src/rateLimiter/waitForCapac
 import { RATE_LIMIT, rateLimitForEachTest, reserving } from '../../support/rateLimitForEachTest';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest } from '../../support/world';
+import { controlsOf } from './controls';
 
 const world = worldForEachTest();
 const limit = rateLimitForEachTest(world);
@@ -137,3 +138,26 @@ test('a queue is not reported as waiting for a rate limit when an LLM request gi
   stopped.abort();
   await waiting;
 });
+
+test.each([
+  ['ends a block for exhausted credits', 3_600_000, false],
+  ['keeps an ordinary block', 50_000, true],
+])(
+  "Retry Now %s, and leaves a pause and other queues' rate limits alone",
+  async (_effect, ms, stays) => {
+    const { rateLimits } = limit;
+    await create({ minute: { requests: 10 } });
+    await rateLimits.create(
+      'other',
+      { minute: { requests: 10 } },
+      { ifThere: 'keep', skipWarmUp: true },
+    );
+    await world.consume(reserving({}));
+    for (const name of [RATE_LIMIT, 'other']) await rateLimits.block(name, ms);
+    await rateLimits.setPaused(RATE_LIMIT, 'pause');
+    await controlsOf(world).retryAll();
+    const { blockedMs, paused } = await state();
+    expect([blockedMs > 0, paused]).toEqual([stays, true]);
+    expect((await rateLimits.state('other'))?.blockedMs).toBeGreaterThan(0);
+  },
+);

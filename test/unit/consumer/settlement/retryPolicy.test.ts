@@ -277,3 +277,17 @@ test.each<
     expect(decide(failed(error), { isOutage: true, ...last, ...context })).toMatchObject(expected);
   },
 );
+
+test('a paused rate limit uses no attempt however long the pause lasts, unlike exhausted credits', () => {
+  const old = after({ attempt: 5, snoozes: 1000, ageMs: 30 * DAY_MS, snoozedMs: 30 * DAY_MS });
+  const paused = failed({
+    message: 'Rate limit "a" is paused by a person (HTTP 429, try again in 60 s)',
+  });
+  expect(decide(paused, old)).toMatchObject({ kind: 'retry', counts: false, snoozesAnew: true });
+  expect(decide(paused, { ...old, task: { deadline: NOW + 1 } })).toMatchObject(
+    deadLetter('deadline_exceeded'),
+  );
+  expect(decide(failed({ code: 'insufficient_quota' }), old)).toMatchObject(
+    deadLetter('max_attempts_exceeded'),
+  );
+});
