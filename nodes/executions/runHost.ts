@@ -10,6 +10,7 @@ import {
 } from '../../src/internal';
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
+import { watchPublications } from '../internals/publication';
 import { readinessOf, resumeExecution } from '../internals/resume';
 import {
   errorsOfWaiting,
@@ -39,6 +40,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   return {
     remote: isQueueMode(),
     reportsStarts: true,
+    wasPublished: watchPublications(context.getWorkflow().id ?? ''),
     get reportsOutputs() {
       return behaviourOf(context.getNode()).storesOutputAsResult;
     },

@@ -8,6 +8,8 @@ import { n8nService } from './services';
 interface StatusService {
   getStatus(workflowId: string): Promise<{
     status: string;
+    liveVersionId?: string | null;
+    pendingVersionId?: string | null;
     triggers: { nodeId: string; status: string }[];
   }>;
 }
@@ -39,6 +41,24 @@ export async function readFailedTrigger(
   if (publication.status === 'in_progress') return 'starting';
   const trigger = publication.triggers.find((one) => one.nodeId === nodeId);
   return trigger?.status === 'failed' ? 'failed' : 'over';
+}
+
+/**
+ * Returns a function that tells whether another version of the workflow has gone live since its last call. The publication
+ * service restarts a trigger only if the trigger's own node has changed.
+ */
+export function watchPublications(workflowId: string): () => Promise<boolean> {
+  const read = async () =>
+    await statusService()
+      ?.getStatus?.(workflowId)
+      .catch(() => undefined);
+  let known = read().then((first) => first?.pendingVersionId ?? first?.liveVersionId);
+  return async () => {
+    const { liveVersionId: live, pendingVersionId: pending } = (await read()) ?? {};
+    if (!live || pending || live === (await known)) return false;
+    known = Promise.resolve(live);
+    return true;
+  };
 }
 
 export const canRestartTriggers = (): boolean =>

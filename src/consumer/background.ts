@@ -28,6 +28,8 @@ const JOBS = {
   controls: 'disconnected',
   /** Follows the holds of spent budgets, and keeps the data of held tasks from expiring. */
   budgetHolds: 'disconnected',
+  /** Tests the budget holds when the workflow is published. */
+  publications: 'disconnected',
   /** Cancels held children at their group's deadline. */
   heldChildren: 'disconnected',
   /** Registers the queue, and reports that it is consumed. */

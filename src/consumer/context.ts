@@ -268,6 +268,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
       Promise.all([driver.dropCanceled(), taskLeases.cancelCovered(host.reportsStarts === true)]),
     ),
     outage: outageGate.job(),
+    publications: host.wasPublished && budgetGate.publicationsJob(host.wasPublished),
     leases: renewalJob(taskLeases, settings.leaseMs / 3),
     outcomes: outcomesJob(options, taskLeases, settling, path.settled),
     joins: joinsJob(options, publisher),

@@ -111,6 +111,8 @@ export interface RunHost {
   readonly tasksOf?: (execution: string) => Promise<string[]>;
   /** Stops a running or suspended execution and its sub-workflows. Returns false if it had ended by itself. */
   readonly stop?: (execution: string) => Promise<boolean>;
+  /** Whether the workflow has been published since the last call, without a restart of this trigger. */
+  readonly wasPublished?: () => Promise<boolean>;
   /** Called before `resume`. If this method is omitted, every execution is considered ready. */
   readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**

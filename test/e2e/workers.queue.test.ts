@@ -13,6 +13,7 @@ import type { N8nHost } from '../support/n8n';
 import { startOwning, type Resources } from '../support/owned';
 import { connectPlainRedis, type PlainRedis } from '../support/plainRedis';
 import { startRedis } from '../support/redis';
+import { FOLLOWED, publishShape, startStage } from '../support/shapes';
 import { startN8nWorld } from '../support/sharedWorld';
 import { chain, effectNode, triggerNode, type SwarmWorld } from '../support/swarmWorld';
 import { until } from '../support/until';
@@ -175,6 +176,18 @@ test('the tasks of a killed worker run again once n8n detects the stall, and are
   const ends = (await tasksOf('stalled')).map(({ state, crashes }) => [state, crashes]);
   expect(ends).toEqual(ids.map(() => ['done', '0']));
   expect(times().sort()).toEqual(ids.map((_id, at) => (at < CONCURRENCY ? 1 : 2)));
+});
+
+test("a new worker, which has run no node of this package, applies the budget to a task's resumed sub-workflow", async () => {
+  const stage = await startStage(world, 'moved');
+  resources.onStop(() => stage.provider.stop());
+  const flow = await publishShape(stage, FOLLOWED.waitInSubWorkflow);
+  const run = await flow.run({ budget: 0.1, whileWaiting: () => world.n8n.restart('worker0') });
+  expect(run).toMatchObject({
+    task: { reason: 'budget_exceeded', usage: { calls: 1 } },
+    effects: 0,
+  });
+  expect(run.calls).toHaveLength(1);
 });
 
 test('when the last worker shuts down gracefully, its running tasks finish exactly once', async () => {

@@ -128,11 +128,21 @@ describe('the package', () => {
     }
   });
 
-  it('ships prebuilt node descriptions, so that n8n does not load any node code at startup', async () => {
+  it('ships prebuilt node descriptions, so that n8n loads no node and no engine code at startup', async () => {
     const { stdout } = await run(process.execPath, ['-e', START], { cwd: ROOT });
     const { built, fresh, loaded } = JSON.parse(stdout) as Started;
     expect(built).toEqual(fresh);
-    expect(loaded.filter((file) => !file.startsWith('dist/credentials/'))).toEqual([]);
+    // Only the listener for the start of executions is loaded with the credentials.
+    expect(loaded.filter((file) => !file.startsWith('dist/credentials/')).sort()).toEqual(
+      [
+        'executions/meteringPlan',
+        ...['context', 'environment', 'executionRecord', 'lifecycle', 'services'].map(
+          (name) => `internals/${name}`,
+        ),
+        'metering/callerMeters',
+        'metering/everyExecution',
+      ].map((name) => `dist/nodes/${name}.js`),
+    );
     const written = ['known', 'types'].flatMap((folder) =>
       ['credentials', 'nodes'].map((kind) => `dist/${folder}/${kind}.json`),
     );

@@ -25,6 +25,8 @@ export interface BudgetGateOptions extends Omit<HeldTasksOptions, 'holds'> {
   readonly emit: EmitEvent;
 }
 
+const PUBLICATIONS_MS = 3000;
+
 const lineOf = (scope: string): string => `budget:${scope}`;
 
 /** A person waits for the reply in a conversation, so its task fails at once instead of being held. */
@@ -45,7 +47,7 @@ export class BudgetGate implements Limit {
     this.tasks = new HeldTasks({ ...options, holds: this.holds });
   }
 
-  /** Reads the holds, and asks for a trial, because a trigger starts whenever its workflow is published. Idempotent. */
+  /** Reads the holds, and asks for a trial, because the trigger may have been published with a new limit. Idempotent. */
   async start(): Promise<void> {
     if (this.hasStarted) return;
     await requestTrial(this.options.redis, this.options.queueId);
@@ -68,6 +70,18 @@ export class BudgetGate implements Limit {
       run: async () => {
         await this.load();
         await this.tasks.renew();
+      },
+    };
+  }
+
+  /** Asks for a trial when the workflow is published. It looks only during a hold, because it reads n8n's database. */
+  publicationsJob(wasPublished: () => Promise<boolean>): Job {
+    const { redis, queueId, waitForRedis } = this.options;
+    return {
+      everyMs: PUBLICATIONS_MS,
+      run: async ({ signal }) => {
+        if (this.holds.isEmpty || !(await wasPublished())) return;
+        await waitForRedis(() => requestTrial(redis, queueId), signal);
       },
     };
   }

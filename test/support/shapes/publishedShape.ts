@@ -1,6 +1,6 @@
 import { getTask, queueIdOfQueue, withRedis } from '../../../src';
 import type { TaskReport } from '../../../src/tasks/getTask';
-import type { CredentialReference } from '../n8nRecords';
+import type { CredentialReference, WorkflowDraft } from '../n8nRecords';
 import { atVersion } from '../nodeParameters';
 import { startProvider, type Call, type Provider, type ProviderOptions } from '../provider';
 import type { SwarmWorld } from '../swarmWorld';
@@ -125,10 +125,14 @@ export async function publishShape(
       await world.plain.publish(queue, { task_id: key, intent: 'read', data });
       await endOfTask(world, queue, key, whileWaiting);
       // Also wait for the execution, which can keep running and sending requests after its task is dead-lettered.
-      for (const status of ['waiting', 'new', 'running'] as const) {
-        const unfinished = () => world.n8n.api.executions({ workflowId, status });
-        await until(`The executions of ${queue}`, async () => (await unfinished()).length === 0);
-      }
+      const hasEnded = async () => {
+        const { results } = await world.n8n.api.rest<{ results: { status: string }[] }>(
+          'GET',
+          `/executions?filter=${encodeURIComponent(JSON.stringify({ workflowId }))}`,
+        );
+        return results.every(({ status }) => !['new', 'running', 'waiting'].includes(status));
+      };
+      await until(`The executions of ${queue}`, hasEnded);
       return {
         task: await readTask(world, queue, key),
         calls: provider.calls.slice(first),
@@ -136,6 +140,18 @@ export async function publishShape(
       };
     },
   };
+}
+
+/** Replaces some parameters of one node, and publishes the workflow again. */
+export async function editAndPublish(
+  { n8n: { api } }: SwarmWorld,
+  id: string,
+  name: string,
+  parameters: object,
+): Promise<void> {
+  const { nodes, connections } = await api.rest<WorkflowDraft>('GET', `/workflows/${id}`);
+  for (const node of nodes) if (node.name === name) Object.assign(node.parameters, parameters);
+  await api.activate(await api.updateWorkflow(id, { nodes, connections }));
 }
 
 export function readTask({ redis }: SwarmWorld, queue: string, key: string): Promise<TaskReport> {

@@ -46,19 +46,21 @@ export interface ModelOptions extends Behaviour {
   readonly input?: number;
   /** Puts a Rate-Limited Chat Model between the model and its parent. */
   readonly isLimited?: boolean;
+  /** The Budget of that Rate-Limited Chat Model. */
+  readonly budget?: object;
   readonly name?: string;
 }
 
 export function chatModel(flow: Flow, parent: string, given: ModelOptions = {}): void {
-  const { vendor = 'openAi', input = 0, isLimited, name = 'Model', ...behaviour } = given;
+  const { vendor = 'openAi', input = 0, isLimited, budget, name = 'Model', ...behaviour } = given;
   const options = behaviour.fault ? { maxRetries: 0 } : {};
   const model = { ...CHAT_MODELS[vendor](flow.stage.models.add(behaviour), options), name };
-  if (isLimited) flow.attach(model, limitedModel(flow, parent, input), 'ai_languageModel');
+  if (isLimited) flow.attach(model, limitedModel(flow, parent, input, budget), 'ai_languageModel');
   else flow.attach(model, parent, 'ai_languageModel', input);
 }
 
-export function limitedModel(flow: Flow, parent: string, input = 0): string {
-  const limited = flow.node.limitedModel('', { prices: PRICES, reuseAnswers: true });
+export function limitedModel(flow: Flow, parent: string, input = 0, budget = {}): string {
+  const limited = flow.node.limitedModel('', { prices: PRICES, reuseAnswers: true, budget });
   return flow.attach(limited, parent, 'ai_languageModel', input);
 }
 

@@ -1,0 +1,3 @@
+import { testWholeTask } from './wholeTaskInBothModes';
+
+testWholeTask('queue');
