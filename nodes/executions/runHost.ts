@@ -40,7 +40,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   return {
     remote: isQueueMode(),
     reportsStarts: true,
-    wasPublished: watchPublications(context.getWorkflow().id ?? ''),
+    wasPublished: watchPublications(context),
     get reportsOutputs() {
       return behaviourOf(context.getNode()).storesOutputAsResult;
     },

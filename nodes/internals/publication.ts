@@ -1,3 +1,5 @@
+import type { ITriggerFunctions } from 'n8n-workflow';
+
 import { n8nService } from './services';
 
 /*
@@ -47,10 +49,10 @@ export async function readFailedTrigger(
  * Returns a function that tells whether another version of the workflow has gone live since its last call. The publication
  * service restarts a trigger only if the trigger's own node has changed.
  */
-export function watchPublications(workflowId: string): () => Promise<boolean> {
+export function watchPublications(context: ITriggerFunctions): () => Promise<boolean> {
   const read = async () =>
     await statusService()
-      ?.getStatus?.(workflowId)
+      ?.getStatus?.(context.getWorkflow().id ?? '')
       .catch(() => undefined);
   let known = read().then((first) => first?.pendingVersionId ?? first?.liveVersionId);
   return async () => {

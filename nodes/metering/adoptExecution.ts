@@ -34,7 +34,7 @@ export async function adoptExecution(context: IExecuteFunctions, origin: Origin)
   takeOwnNodes(context);
   try {
     // A budget also ends the callers of a sub-workflow. This caller was suspended at the time.
-    if (calleeError?.includes(BUDGET_EXHAUSTED)) throw new Error(calleeError);
+    if (calleeError?.startsWith(BUDGET_EXHAUSTED)) throw new Error(calleeError);
     if (inherited ? inherited.digest !== digestOf(plan) : !isSigned(context, plan)) {
       throw nodeError(node, {
         message: 'The metering settings of this execution do not come from its task',
