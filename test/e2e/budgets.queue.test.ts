@@ -44,7 +44,11 @@ const model = (name: string, options: object = { maxTokens: 1000 }) =>
   openAiModel(world, name, 1.3, { options });
 
 const limited = (name: string, budget: object, more: object = {}) =>
-  world.node.limitedModel(name, { prices: PRICES, budget, ...more });
+  world.node.limitedModel(name, {
+    prices: PRICES,
+    budget: { ifUsedUp: 'dead_letter', ...budget },
+    ...more,
+  });
 
 const trigger = (queue: string, more: object = {}) =>
   world.node.trigger(queue, { prefetch: 1, options: { initialBackoffSeconds: 0.05 }, ...more });
@@ -280,14 +284,14 @@ test('a model without an output token limit may run, and exceeds the budget by a
   expect(requestsTo(name)).toHaveLength(3);
 });
 
-test('a task with a budget fails without a retry if its model has no known price', async () => {
+test('in version 3, a task with a budget fails without a retry if its model has no known price', async () => {
   const name = 'unpriced';
   const nodes = [
     continuing(chainRoot()),
-    limited(name, { maxCostPerDay: 1 }, { prices: {} }),
+    atVersion(limited(name, { maxCostPerDay: 1 }, { prices: {} }), 3),
     model(name),
   ];
-  await publishAs(name, [trigger(name), ...nodes], CHAIN);
+  await publishAs(name, [atVersion(trigger(name), 3), ...nodes], CHAIN);
   const [task = {}] = await runTasks(name, [{}]);
   expect(task).toMatchObject({
     reason: 'execution_failed',

@@ -9,6 +9,7 @@ import { runCli } from '../support/cli';
 import { launchBrowser } from '../support/editor';
 import type { N8nHost } from '../support/n8n';
 import type { CredentialReference } from '../support/n8nRecords';
+import { atVersion } from '../support/nodeParameters';
 import { startProvider, type Provider } from '../support/provider';
 import { startN8nWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
@@ -165,6 +166,7 @@ test('if a model\'s internal retries cannot be throttled, "agent-swarm doctor" s
 test.each<[InternalId, string, string]>([
   ['node_types', 'workflow.nodeTypes', 'Model'],
   ['sub_executions', 'a sub-workflow cannot be observed', 'Called by sub_executions / Model'],
+  ['execution_events', 'is not announced', 'Called by execution_events / Model'],
 ])(
   'if n8n lacks the internal API %s, the workflow runs, lists its unmetered nodes and warns that no budget applies',
   async (internal, text, name) => {
@@ -180,11 +182,13 @@ test.each<[InternalId, string, string]>([
       ];
       return publish(world.n8n, draft(title, nodes, links));
     };
-    const calls = internal === 'sub_executions';
+    const calls = internal !== 'node_types';
     const rest = calls
       ? [node().call((await create(`Called by ${internal}`, [node().called(), ...paid])).id)]
       : paid;
-    const trigger = node().trigger(internal, { budget: { maxCostPerTask: 5 } });
+    const newest = node().trigger(internal, { budget: { maxCostPerTask: 5 } });
+    // Version 4 meters a sub-workflow even if it cannot observe the call.
+    const trigger = internal === 'sub_executions' ? atVersion(newest, 3) : newest;
     const { id: workflowId } = await create(`without ${internal}`, [trigger, ...rest]);
     await world.plain.publish(internal, { task_id: internal, intent: 'ask' });
     const task = await tasks.inState(internal, 'done');

@@ -69,7 +69,7 @@ const usageOf = async (queue: string) => reportUsageIn(await world.tasks.inState
 
 test('web search fees count toward the budget, which then rejects the next request', async () => {
   const model = await openAi('gpt-5-mini', { builtInTools: { webSearch: {} } });
-  await sendTo('search', model, { budget: { maxCostPerDay: 0.03 } });
+  await sendTo('search', model, { budget: { maxCostPerDay: 0.03, ifUsedUp: 'dead_letter' } });
   expect(await usageOf('search')).toEqual({
     ...{ calls: 1, input_tokens: 10_000, cached_tokens: 0, output_tokens: 500 },
     cost_usd: 0.0335,

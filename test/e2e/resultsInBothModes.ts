@@ -198,16 +198,20 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent.each([
-    ['all', { result: { after: 'the wait' } }],
-    ['none', { result: undefined, result_omitted: { reason: 'not_reported' } }],
+    [3, 'all', { result: { after: 'the wait' } }],
+    [4, 'none', { result: { after: 'the wait' } }],
+    [3, 'none', { result: undefined, result_omitted: { reason: 'not_reported' } }],
   ])(
-    'after a Wait node, with saving of successful executions set to "%s", the task has the result fields %j',
-    async (kept, expected) => {
+    'in version %d, after a Wait node, with saving of successful executions set to "%s", the task has the result fields %j',
+    async (version, kept, expected) => {
       const { node, witness } = world;
-      const queue = `waits-${kept}`;
+      const queue = `waits-${String(version)}-${kept}`;
       const tell = node.effect(queue, '={{ JSON.stringify({ url: $execution.resumeUrl }) }}');
       const settings = { saveDataSuccessExecution: kept };
-      await worker(queue, [tell, node.wait(), set('After', "{ after: 'the wait' }")], { settings });
+      await worker(queue, [tell, node.wait(), set('After', "{ after: 'the wait' }")], {
+        settings,
+        version,
+      });
       await send(queue);
       await taskIn(queue, 'a', 'waiting');
       const { url } = JSON.parse(witness.bodies(queue)[0] ?? '') as { url: string };

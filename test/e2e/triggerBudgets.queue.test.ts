@@ -198,13 +198,13 @@ test.concurrent("Ollama's nodes cost nothing, even under a budget of 0", async (
     const message = { role: 'assistant', content: 'Hi' };
     const reply = {
       message,
-      response: 'Hi',
       embeddings: [[1, 0]],
       done: true,
       prompt_eval_count: 7,
       eval_count: 3,
     };
-    response.setHeader('content-type', 'application/json').end(`${JSON.stringify(reply)}\n`);
+    const text = request.url === '/api/generate' ? '{"response":"Hi"}\n' : '';
+    response.setHeader('content-type', 'application/json').end(`${text}${JSON.stringify(reply)}\n`);
   });
   try {
     const data = { baseUrl: server.url };

@@ -29,6 +29,9 @@ function changeCore({ ExecuteContext, SupplyDataContext, TriggerContext, Workflo
       Object.defineProperty(rest[2], 'executeWorkflow', { writable: false });
     return isSkipped ? { data: inputData.main } : original();
   });
+  override(ExecuteContext, 'getExecutionContext', function (original) {
+    return lacks(this.workflow, 'execution_events') ? { ...original() } : original();
+  });
   override(SupplyDataContext, 'getWorkflowDataProxy', function (original) {
     return lacks(this.workflow, 'trigger_items') ? {} : original();
   });

@@ -30,7 +30,7 @@ export async function limited(world: CostWorld, tasks: number, say: (text: strin
     const nodes = [
       node.trigger(queue, { prefetch: tasks }),
       { ...node.chain(), name: 'Root' },
-      node.limitedModel('', { budget: { maxCostPerDay } }),
+      node.limitedModel('', { budget: { maxCostPerDay, ifUsedUp: 'dead_letter' } }),
       {
         ...model,
         parameters: { ...model.parameters, model: { __rl: true, mode: 'list', value: MODEL.name } },

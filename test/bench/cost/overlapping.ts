@@ -35,7 +35,10 @@ export async function overlapping(world: CostWorld, agents: number, maxTokens?: 
     node.trigger(queue, { prefetch: agents }),
     agentRoot(undefined, { text: '=task_id: {{ $json.task_id }}. Research, and write a report.' }),
     calculator(),
-    node.limitedModel('', { prices: PRICES, budget: { maxCostPerDay: OVERLAP_LIMIT_USD } }),
+    node.limitedModel('', {
+      prices: PRICES,
+      budget: { maxCostPerDay: OVERLAP_LIMIT_USD, ifUsedUp: 'dead_letter' },
+    }),
     { ...model, parameters: { ...model.parameters, options } },
   ];
   const links = [...inTurn('Trigger', 'Root'), TOOL_LINK, ...MODEL_LINKS];

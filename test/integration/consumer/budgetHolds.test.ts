@@ -17,6 +17,7 @@ import {
   startParents,
   SUCCEEDED,
 } from '../../support/groupWorld';
+import { loadRelease } from '../../support/release';
 import { until } from '../../support/until';
 import {
   type RunningConsumer,
@@ -230,4 +231,14 @@ test('a budget of a tenant that the message does not name postpones only its own
   expect(resultsOf(trigger)).toEqual(['retried']);
   expect(Number((await record('one')).retryAt)).toBeGreaterThan(Date.now() + 60_000);
   expect(await onQueue(readBudgetHolds)).toEqual([]);
+});
+
+test('after a rollback, release 1.2.0 runs the held tasks', async () => {
+  const { trigger } = await startSpent();
+  await send(numbered('t', 20));
+  await untilHeld('t19');
+  await trigger.close();
+  const { engine } = await loadRelease('1.2.0');
+  const older = await world.consume({}, new TestHost(), { engine });
+  await untilSettled(older, 'done', 21);
 });

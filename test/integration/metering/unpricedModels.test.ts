@@ -61,7 +61,7 @@ test.each(['perTask', 'perSwarm', 'perDay', 'perMonth', 'perTenant', 'perTenantM
       await withRedis(world.redis, (redis) => getTask(redis, liveToken(item()))),
     ).toMatchObject(unpriced);
     expect(await withRedis(world.redis, (redis) => readToday(redis, 'UTC'))).toMatchObject(
-      unpriced,
+      unpriced.usage,
     );
   },
 );

@@ -23,6 +23,7 @@ jest.mock('../../../src/consumer/setup/oldBindings', () => ({
 jest.mock('../../../src/consumer/context', () => ({
   createConsumerContext: () => ({
     deliveries: { inFlight: { size: 0, empty: () => Promise.resolve() } },
+    budgetGate: { start: () => Promise.resolve() },
     controls: { load: () => Promise.resolve() },
     handBack: { close: () => Promise.resolve() },
   }),

@@ -7,10 +7,15 @@ type Form = Record<string, unknown>;
  * Mocks an execution whose model nodes have these budgets, and returns a function that reads the budgets that apply to
  * one node. The expression `={{ name }}` evaluates to the item's `name` field.
  */
-function execution(budgets: Record<string, Form | string>, disabled: readonly string[] = []) {
+function execution(
+  budgets: Record<string, Form | string>,
+  disabled: readonly string[] = [],
+  versions: Record<string, number> = {},
+) {
   const nodes = Object.entries(budgets).map(([name, budget]) => ({
     ...{ name, type: 'pack.rateLimitedChatModel', parameters: { budget } },
     disabled: disabled.includes(name),
+    typeVersion: versions[name] ?? 3,
   }));
   const shared = {
     workflow: { nodes: Object.fromEntries(nodes.map((node) => [node.name, node])) },
@@ -144,3 +149,22 @@ describe('budget inheritance: a model node', () => {
     },
   );
 });
+
+test.each([
+  [3, {}, 'dead_letter'],
+  [3, { ifUsedUp: 'hold' }, 'hold'],
+  [4, {}, 'hold'],
+  [4, { ifUsedUp: 'dead_letter' }, 'dead_letter'],
+  [4, { name: 'team' }, 'hold'],
+  [4, { name: '={{ customer }}' }, 'next_day'],
+])(
+  'in version %d, the exhausted budget %j leads to %s, also in a node of another version that inherits it',
+  (version, form, expected) => {
+    const read = execution({ A: { maxCostPerDay: 1, ...form }, B: {} }, [], {
+      A: version,
+      B: version === 3 ? 4 : 3,
+    });
+    for (const node of ['A', 'B'])
+      expect(read(node, { customer: 'acme' }).at(-1)?.ifUsedUp).toBe(expected);
+  },
+);

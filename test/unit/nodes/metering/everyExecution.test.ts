@@ -5,6 +5,7 @@ import { hasExecutionEvents, onExecutionStart } from '../../../../nodes/internal
 import { followTasks } from '../../../../nodes/metering/everyExecution';
 import { ExecutionMeter } from '../../../../nodes/metering/executionMeter';
 import { meterOf, startMetering } from '../../../../nodes/metering/meterExecution';
+import { TEST_TOKEN } from '../../../../src/tasks/token';
 
 const mockListeners: ((event: object) => void)[] = [];
 let mockVersion = '2.40.7';
@@ -78,7 +79,7 @@ function startTask() {
     typeVersion: 4,
     credentials: { agentSwarmApi: { id: 'own', name: 'Own' } },
   };
-  const tasks = [{ delivery: '', budget: { perTask: 111, ifUsedUp: 'hold' } } as const];
+  const tasks = [{ delivery: TEST_TOKEN, budget: { perTask: 111, ifUsedUp: 'hold' } } as const];
   const plan = {
     trigger: 'Trigger',
     source,
