@@ -16,6 +16,7 @@ const BENCHES = [
   'tenants',
   'stop',
   'cancel',
+  'budget',
   'page',
   'steps',
 ];

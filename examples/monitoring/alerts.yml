@@ -61,6 +61,12 @@ groups:
         annotations:
           summary: 'Executions of {{ $labels.queue }} keep failing: an upstream API is unavailable'
           action: 'For details, run agent-swarm top'
+      - alert: AgentSwarmBudgetHold
+        expr: agent_swarm_queue_budget_holds > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'An exhausted budget holds tasks of {{ $labels.queue }}'
+          action: 'For details, run agent-swarm top'
       - alert: AgentSwarmStalled
         expr: >-
           agent_swarm_queue_ready > 0 and agent_swarm_queue_consumers > 0
@@ -68,6 +74,7 @@ groups:
           unless agent_swarm_queue_rate_limited == 1
           unless agent_swarm_queue_paused == 1
           unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_suspended > 0)
+          unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_budget_holds > 0)
         for: 15m
         labels: { severity: critical }
         annotations:

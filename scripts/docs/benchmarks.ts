@@ -25,6 +25,7 @@ const sections = (all: AllMeasured): Section[] => [
   features.tenants(all.tenants.result),
   features.stopping(all.stop.result),
   features.cancelingAll(all.cancel.result),
+  features.budgetHold(all.budget.result),
   features.dashboard(all.page.result),
   features.firstWorkflow(all.steps.result),
 ];

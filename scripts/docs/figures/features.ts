@@ -100,6 +100,24 @@ export const cancelingAll = ({ settings, ...run }: Results['cancel']): Section =
   ],
 });
 
+export const budgetHold = ({ settings, held, released }: Results['budget']): Section => ({
+  title: 'A budget holds a backlog',
+  sources: ['budget'],
+  paragraphs: [
+    `n8n runs ${formatted(settings.tasks)} tasks with a prefetch of ${settings.prefetch}, under a daily budget that pays for ${settings.covered} of them. Once the others are held, the limit is raised and published.`,
+    table(
+      ['Limit', 'Spent until then', 'Rejected executions', 'Dead letters', 'Tasks finished once'],
+      [
+        `$${held.limit_usd.toFixed(2)}`,
+        `$${held.spent_usd.toFixed(2)}`,
+        released.rejected_executions,
+        released.dead_letters,
+        formatted(released.finished_once),
+      ],
+    ),
+  ],
+});
+
 export function dashboard({ settings, ...page }: Results['page']): Section {
   const bytes = Object.values(page.redis_bytes_per_letter).reduce((sum, part) => sum + part, 0);
   return {

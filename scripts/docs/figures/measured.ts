@@ -135,6 +135,11 @@ export interface Results {
     misses: string[];
   };
   steps: Record<'current' | 'release', Figures<'steps' | 'nodes'>>;
+  budget: {
+    settings: Figures<'tasks' | 'covered' | 'prefetch'>;
+    held: Figures<'limit_usd' | 'spent_usd'>;
+    released: Figures<'rejected_executions' | 'dead_letters' | 'finished_once'>;
+  };
   cancel: Figures<'waiting' | 'executions_after' | 'last_execution_ms' | 'later_task_ms'> & {
     settings: Figures<'prefetch'>;
   };
