@@ -99,6 +99,7 @@ export function readMeteringPlan(
   );
   if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
+  // eslint-disable-next-line no-restricted-properties -- n8n needs the version to resolve the node's credentials
   const { name: trigger, type, typeVersion, credentials = {} } = context.getNode();
   const options = fieldsIn(read('options.llmRequests.values', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);

@@ -88,12 +88,12 @@ export function onExecutionStart(handler: (execution: StartingExecution) => void
 }
 
 function subscribe(subscription: Subscription): void {
-  const { Service } = n8nModule<{ Service(): (type: object) => void }>('@n8n/di');
-  const { OnLifecycleEvent } = n8nModule<{
+  const { Service } = n8nModule('@n8n/di') as { Service(): (type: object) => void };
+  const { OnLifecycleEvent } = n8nModule('@n8n/decorators') as {
     OnLifecycleEvent(
       event: string,
     ): (prototype: object, method: string, descriptor: object) => void;
-  }>('@n8n/decorators');
+  };
   class AgentSwarmListener {
     started(event: StartEvent): void {
       try {

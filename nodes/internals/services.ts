@@ -34,8 +34,10 @@ export const N8N_SERVICES = {
 export function n8nService<T>(name: keyof typeof N8N_SERVICES): Partial<T> | undefined {
   for (const module of N8N_SERVICES[name].from) {
     try {
-      const { Container } = n8nModule<{ Container: { get(type: unknown): Partial<T> } }>('@n8n/di');
-      return Container.get(n8nModule<Record<string, unknown>>(module)[name]);
+      const { Container } = n8nModule('@n8n/di') as {
+        Container: { get(type: unknown): Partial<T> };
+      };
+      return Container.get((n8nModule(module) as Record<string, unknown>)[name]);
     } catch {
       // Try the next module.
     }
@@ -44,5 +46,5 @@ export function n8nService<T>(name: keyof typeof N8N_SERVICES): Partial<T> | und
 }
 
 /** Returns the exports of a module as n8n itself loads it. Throws if this n8n version has no such module. */
-export const n8nModule = <T>(module: string): T =>
-  createRequire(realpathSync(process.argv[1] ?? ''))(module) as T;
+export const n8nModule = (module: string): unknown =>
+  createRequire(realpathSync(process.argv[1] ?? ''))(module);

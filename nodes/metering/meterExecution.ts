@@ -10,7 +10,7 @@ import { callerMeters } from './callerMeters';
 import { chatModelAdapter, modelSelectorAdapter } from './chatModels/adapter';
 import { outputParserAdapter } from './chatModels/outputParsers';
 import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
-import { ExecutionMeter } from './executionMeter';
+import type { ExecutionMeter } from './executionMeter';
 import { httpAdapter } from './http/adapter';
 import { signPlan } from './planSignature';
 import { recordResponder } from './responders';

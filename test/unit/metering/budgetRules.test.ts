@@ -31,7 +31,7 @@ test.each([
 });
 
 test('the text for many held tenants names five', () => {
-  expect(textOf(...[...'abcdefg'].map((tenant) => ({ tenant })))).toMatch(
+  expect(textOf(...'a b c d e f g'.split(' ').map((tenant) => ({ tenant })))).toMatch(
     /^7 tenants .* "e" until [^"]* And 2 more\.$/,
   );
 });
