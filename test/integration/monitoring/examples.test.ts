@@ -33,7 +33,7 @@ describe('examples/monitoring', () => {
     (await run(promtool(), args, { cwd: folder.path })).stdout;
 
   it('Prometheus accepts the configuration and the alerts', async () => {
-    expect(await tool('check', 'config', 'prometheus.yml')).toContain('16 rules found');
+    expect(await tool('check', 'config', 'prometheus.yml')).toContain('17 rules found');
   });
 
   it('the promtool rule tests pass and cover every alert', async () => {
