@@ -73,8 +73,14 @@ function behaviourOf(
 async function expectHintsToAddUp(scene: Scene, task: string, execution: ExecutionRecord) {
   const { usage } = await scene.ended(task);
   const { calls = 0, cost_usd: dollars, is_estimated: isEstimated = false } = usage ?? {};
+  // The nodes of a sub-workflow show their hints in its own execution.
+  const runs = Object.values(
+    execution.data?.resultData.runData ?? {},
+  ).flat() as (ITaskData | null)[];
+  const ids = new Set(runs.flatMap((run) => run?.metadata?.subExecution?.executionId ?? []));
+  const called = await Promise.all([...ids].map((id) => scene.api.execution(id)));
   for (const where of ['nodes', 'trigger'] as const) {
-    const sum = sumOfHints(execution, where);
+    const sum = sumOfHints([execution, ...called], where);
     expect(sum).toMatchObject({ calls, isEstimated });
     // Hints show two significant digits.
     expect(Math.abs(sum.dollars - (dollars ?? 0))).toBeLessThanOrEqual((dollars ?? 0) * 0.05);

@@ -10,10 +10,10 @@ export const hintsOf = ({ data }: ExecutionRecord): string[] =>
   );
 
 /** Adds up the requests and dollars in the hints of the trigger, or else in those of all other nodes. */
-export function sumOfHints(execution: ExecutionRecord, where: 'trigger' | 'nodes') {
-  const hints = hintsOf(execution).filter(
-    (hint) => hint.startsWith('Trigger') === (where === 'trigger'),
-  );
+export function sumOfHints(executions: readonly ExecutionRecord[], where: 'trigger' | 'nodes') {
+  const hints = executions
+    .flatMap(hintsOf)
+    .filter((hint) => hint.startsWith('Trigger') === (where === 'trigger'));
   const sum = (pattern: RegExp) =>
     hints.reduce((all, hint) => all + Number(pattern.exec(hint)?.[1] ?? 0), 0);
   return {
