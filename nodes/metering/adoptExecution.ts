@@ -17,7 +17,7 @@ interface Origin {
   readonly plan: MeteringPlan;
   /** The caller's meter. Undefined if the plan comes from the execution's saved record. */
   readonly inherited: ExecutionMeter | undefined;
-  /** See `StartingExecution`. */
+  /** The error message of a suspended sub-workflow whose failure has resumed this execution. */
   readonly calleeError: string | undefined;
 }
 

@@ -317,7 +317,7 @@ export interface Booking {
   readonly used: Partial<CallUsage>;
   /** Undefined when the cost is not known. */
   readonly price: Price | undefined;
-  /** See `PaidCall`. */
+  /** What an unpriced request counts against budgets, in billionths of a dollar. */
   readonly assumed?: number | undefined;
 }
 

@@ -32,7 +32,7 @@ const MARGIN_MS = 7 * DAY_MS;
 const MAX_AGE_MS = 365 * DAY_MS;
 /** A child is canceled this long after its group's deadline, so that the group closes first, by its deadline. */
 const CLOSING_MS = 2000;
-/** The approximate size of a task's entries. */
+/** The approximate Redis memory that one held task uses. */
 const BYTES_PER_TASK = 600;
 const PAGE = 200;
 
