@@ -168,8 +168,8 @@ export function timedOut(execution: string): RunEnd {
 
 /** Reduces an error to the fields that the retry policy needs, plus the ID of the execution that has the full error. */
 export function keptOf(error: RunError, execution: string): RunError {
-  const { name, message, code, httpStatus, refusal, retryAfterMs, node } = error;
-  return { name, message, code, httpStatus, refusal, retryAfterMs, node, execution };
+  const { name, message, code, httpStatus, refusal, retryAfterMs, node, host } = error;
+  return { name, message, code, httpStatus, refusal, retryAfterMs, node, host, execution };
 }
 
 /**

@@ -73,6 +73,7 @@ export function readRunError(
     node: firstIn(outer, ({ node }) =>
       stringIn(typeof node === 'object' ? (node as Fields | null)?.name : node),
     ),
+    host: readHost(layers, texts),
     code: readCode(layers),
     refusal: readRefusal(response),
     retryAfterMs,
@@ -181,6 +182,22 @@ function toStatus(value: unknown): number | undefined {
   return typeof status === 'number' && Number.isInteger(status) && status >= 300 && status < 600
     ? status
     : undefined;
+}
+
+/** Matches the host in Node's connection errors, such as "getaddrinfo ENOTFOUND gone.example". */
+const HOST_IN_TEXT = /\b(?:getaddrinfo|connect) E[A-Z_]+ ([\w.:-]{1,260})/;
+
+function readHost(layers: readonly Fields[], texts: readonly string[]): string | undefined {
+  const requests = layers.flatMap(({ context, options, config }) => [
+    fieldsOf(context)?.request,
+    options,
+    config,
+  ]);
+  const hostOf = (request: unknown) => {
+    const url = stringIn(fieldsOf(request)?.uri ?? fieldsOf(request)?.url) ?? '';
+    return URL.canParse(url) ? new URL(url).host : undefined;
+  };
+  return firstIn(requests, hostOf) ?? firstIn(texts, (text) => HOST_IN_TEXT.exec(text)?.[1]);
 }
 
 /** Axios uses these codes for every 4xx and 5xx. */

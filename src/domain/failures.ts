@@ -15,6 +15,10 @@ export type HealthSignal = 'available' | 'unavailable' | 'other';
 const CONNECTION_FAILURE =
   /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
 
+/** Matches the messages of database nodes and drivers for a server that is down, restarting or full. */
+const DATABASE_FAILURE =
+  /connection (refused|terminated|lost|is closed)|host not found|terminating connection|database system is (starting up|shutting down|in recovery)|too many (clients|connections)|server selection timed out/i;
+
 /**
  * Part of the error that ends an execution in which tasks of Run in Parallel failed. The error is recognised by this
  * text, because n8n passes only the message on to a calling workflow.
@@ -35,8 +39,8 @@ export function isServerUnavailable(error: RunError): boolean {
   const { refusal, httpStatus, code, message } = error;
   if (isOfChildren(error)) return false;
   if (refusal === 'closed') return true;
-  if (httpStatus === undefined) return CONNECTION_FAILURE.test(`${code} ${message}`);
-  return httpStatus === 401 || httpStatus >= 500;
+  if (httpStatus !== undefined) return httpStatus === 401 || httpStatus >= 500;
+  return CONNECTION_FAILURE.test(`${code} ${message}`) || DATABASE_FAILURE.test(message);
 }
 
 /** Part of the error of a request whose rate limit is paused. n8n passes only the message on from an agent. */
@@ -56,6 +60,29 @@ export function healthSignalOf(result: RunResult): HealthSignal {
   const error = errorOf(result);
   if (error) return isServerUnavailable(error) ? 'unavailable' : 'other';
   return result.kind === 'run_timeout' ? 'other' : 'available';
+}
+
+/**
+ * What kept an attempt from finishing, if that was neither the task's data nor the workflow. The names are stored in the
+ * task's history.
+ *
+ * | obstacle | meaning |
+ * |---|---|
+ * | unavailable | see `isServerUnavailable` |
+ * | reported | the same, but the workflow handled the error and passed it to Task: Fail |
+ * | busy | a server is throttling, or gave up on the request with HTTP 408 |
+ * | held | this package postponed the task for a budget or an n8n slot |
+ */
+export type Obstacle = 'unavailable' | 'reported' | 'busy' | 'held';
+
+export function obstacleOf(result: RunResult): Obstacle | undefined {
+  if (result.kind === 'retry_later') return result.isFree ? 'held' : undefined;
+  const error = errorOf(result);
+  if (!error) return undefined;
+  const isReported = result.kind === 'fail';
+  if (isServerUnavailable(error)) return isReported ? 'reported' : 'unavailable';
+  const isBusy = error.httpStatus === 408 || classifyError(error, []) === 'rate_limited';
+  return isBusy && !isReported ? 'busy' : undefined;
 }
 
 /**

@@ -37,6 +37,8 @@ const errorSchema = z.object({
   httpStatus: z.number().optional(),
   stack: z.string().optional(),
   node: z.string().optional(),
+  /** The host of the failed request, with its port, if the error names it. */
+  host: z.string().optional(),
   /** The n8n execution ID, if one of this package's nodes ran in the execution and reported it. */
   execution: z.string().optional(),
   /** Short machine-readable cause, such as `insufficient_quota` or `ETIMEDOUT`. */

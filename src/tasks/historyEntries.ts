@@ -1,3 +1,4 @@
+import type { Obstacle } from '../domain/failures';
 import { type Attempt, attemptsOf } from '../domain/task';
 import type { TaskRecord } from '../redis/taskRecord';
 
@@ -22,6 +23,7 @@ export interface HistoryEntry extends Attempt {
   readonly node?: string | undefined;
   /** The HTTP status of the error. */
   readonly status?: number | undefined;
+  readonly obstacle?: Obstacle | undefined;
   readonly run?: RunMark | undefined;
   /**
    * The number of failed attempts before this entry. Set only on the last history entry before a dead-letter replay.

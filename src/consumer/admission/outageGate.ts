@@ -12,6 +12,7 @@ import {
   WRITE_OUTAGE_EVERY_MS,
   writeOutage,
 } from '../../queues/outage';
+import { failsAlone } from '../../tasks/failsAlone';
 import { releaseAfterOutage } from '../../tasks/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue } from './exits';
@@ -81,10 +82,13 @@ export class OutageGate {
 
   async enter(ticket: Ticket): Promise<Verdict<Requeue>> {
     const { task, signal } = ticket;
+    const name = `${task.key} ${task.fingerprint}`;
+    if ((ticket.arrival.isRetry || task.replays) && !this.breaker.knows(name))
+      await this.recall(task.key, name);
     for (;;) {
       const now = performance.now();
       const waitMs = this.breaker.waitMs(now);
-      if (waitMs === 0) return { kind: 'pass', permit: this.begin(task.key) };
+      if (waitMs === 0) return { kind: 'pass', permit: this.begin(name) };
       if (now > holdUntil('outage', task, this.options.settings)) return RENEWAL;
       ticket.waitsFor = 'outage';
       await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
@@ -92,31 +96,38 @@ export class OutageGate {
     }
   }
 
-  private begin(key: string): Permit {
+  /** Tells the breaker about failures that it has not seen, because they were before a restart or in another process. */
+  private async recall(key: string, name: string): Promise<void> {
+    const { redis, queueId } = this.options;
+    if (await failsAlone(redis, { queueId, key }).catch(() => false)) this.breaker.disregard(name);
+  }
+
+  private begin(name: string): Permit {
     const execution = this.breaker.begin();
     let hasRun = false;
     return {
       ran: (result) => {
         hasRun = true;
-        this.end(execution, key, result);
+        this.end(execution, name, result);
       },
       end: () => {
-        if (!hasRun) this.end(execution, key, undefined);
+        if (!hasRun) this.end(execution, name, undefined);
       },
     };
   }
 
-  private end(execution: number, key: string, result: RunResult | undefined): void {
+  private end(execution: number, name: string, result: RunResult | undefined): void {
     const { breaker, outage } = this;
     const { emit } = this.options;
-    breaker.end(execution, key, result && healthSignalOf(result), performance.now());
+    const { message = '', node, host } = (result && errorOf(result)) ?? {};
+    // The errors of most app nodes name no host, but each such node has one service.
+    breaker.end(execution, name, result && healthSignalOf(result), performance.now(), host ?? node);
     if (breaker.isOpen === (outage !== undefined)) return;
     if (outage) {
       this.outage = undefined;
       this.ended += 1;
       emit('outage_ended', outage);
     } else {
-      const { message = '', node } = (result && errorOf(result)) ?? {};
       const error = truncate(mask(message), MAX_ERROR) + (node ? ` (node "${node}")` : '');
       this.outage = { since: new Date().toISOString(), error };
       emit('outage_began', this.outage);

@@ -62,9 +62,13 @@ export function failureContext(source: FailureSource, now: number = currentTime(
     host: hostname(),
     usage: source.usage,
     attempts: [
-      ...attemptsOf(source.history).map(
-        ({ run: _run, node: _node, status: _status, ...attempt }: HistoryEntry) => attempt,
-      ),
+      ...attemptsOf(source.history).map(({ at, error, delay_ms, counts, execution }) => ({
+        at,
+        error,
+        delay_ms,
+        counts,
+        execution,
+      })),
       ...(source.ran ? [{ at: failedAt, error: shorten(message, MAX_ATTEMPT) }] : []),
     ].slice(-MAX_ATTEMPTS),
     first_seen: new Date(task?.firstSeen ?? now).toISOString(),
@@ -87,7 +91,8 @@ export function attemptEntry(
     execution,
     node,
     httpStatus,
-  }: Pick<RunError, 'message' | 'execution' | 'node' | 'httpStatus'>,
+    obstacle,
+  }: Pick<RunError & HistoryEntry, 'message' | 'execution' | 'node' | 'httpStatus' | 'obstacle'>,
   delayMs: number,
   counts: boolean,
   now = currentTime(),
@@ -101,6 +106,7 @@ export function attemptEntry(
     execution,
     node: node && shorten(node, MAX_ATTEMPT),
     status: httpStatus,
+    obstacle,
   };
   return JSON.stringify(entry);
 }

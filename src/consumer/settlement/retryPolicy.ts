@@ -8,7 +8,12 @@ import type {
   TaskOutcomeKind,
 } from '../../domain/outcome';
 import { randomDelay, roundDelay } from '../../rabbitmq/delayQueues';
-import { classifyError, isServerUnavailable, PAUSED_BY_A_PERSON } from '../../domain/failures';
+import {
+  classifyError,
+  isServerUnavailable,
+  type Obstacle,
+  PAUSED_BY_A_PERSON,
+} from '../../domain/failures';
 
 /**
  * A task's next state. `by` is set if a node decided the state, for example `complete` for Task: Complete. It is absent
@@ -34,6 +39,7 @@ type Decision =
        */
       readonly snoozesAnew?: boolean;
       readonly error: RunError;
+      readonly obstacle?: Obstacle | undefined;
     }
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };
 

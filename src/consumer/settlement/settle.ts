@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import type { Callbacks } from '../../callbacks/callbacks';
+import { obstacleOf } from '../../domain/failures';
 import { parseMembership } from '../../domain/groups';
 import { deadLetterIdOf } from '../../messages/encode';
 import type { Ack, Delivery } from '../../domain/message';
@@ -297,7 +298,8 @@ export class Settlement {
     const { options } = this;
     const applied =
       result.kind === 'retry_later' ? await options.postponed(leased.task, result) : result;
-    return options.decideNextState(applied, leased);
+    const next = options.decideNextState(applied, leased);
+    return next.kind === 'retry' ? { ...next, obstacle: obstacleOf(result) } : next;
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {
@@ -315,14 +317,14 @@ export class Settlement {
         if (!next.by) await this.options.taskState.cancel(task);
         return { result: { kind: 'canceled' } };
       case 'retry': {
-        const { delayMs, counts, isFree = false, snoozesAnew = false, error } = next;
+        const { delayMs, counts, isFree = false, snoozesAnew = false, error, obstacle } = next;
         const retry = {
           id: randomUUID(),
           delayMs,
           attempt: attemptInfo.attempt + (counts ? 1 : 0),
           snoozes: snoozesAnew ? 0 : attemptInfo.snoozes + (counts || isFree ? 0 : 1),
         };
-        const entry = attemptEntry(error, delayMs, counts);
+        const entry = attemptEntry({ ...error, obstacle }, delayMs, counts);
         const result = { kind: 'retried', retry, counts } as const;
         const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
         const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;

@@ -1,3 +1,4 @@
+import { queueIdOfQueue, retryQueueNow, withRedis } from '../../../src';
 import { messageOf } from '../../../src/core/errors';
 import type { ConsumerOptions } from '../../../src/domain/settings';
 import type { DeliveryItem } from '../../../src/domain/host';
@@ -186,4 +187,26 @@ test('an outage caused by HTTP 401 errors ends soon after the provider recovers,
   await consumer.event('outage_ended');
   expect(performance.now() - back).toBeLessThan(30_000);
   await until('its end', async () => !(await shown()));
+});
+
+test('bad tasks are dead-lettered without an outage, even if their trigger restarts after the good tasks', async () => {
+  const host = () =>
+    new TestHost(({ task_id: id }) =>
+      id.startsWith('bad') ? failure({ httpStatus: 500 }) : { kind: 'succeeded' },
+    );
+  const first = await world.consume({ retry: { baseMs: 86_400_000, capMs: 86_400_000 } }, host());
+  const countOf = ({ happened }: RunningConsumer, kind: string) =>
+    happened.filter((one) => one.name === 'settled' && one.event.result.kind === kind).length;
+  await send(5, world, 'bad');
+  await first.event('settled', () => countOf(first, 'retried') >= 5);
+  await send(1);
+  await untilDone(first, 1);
+  await first.close();
+  const second = await world.consume(QUICK, host());
+  await withRedis(world.redis, async (redis) =>
+    retryQueueNow(redis, await queueIdOfQueue(redis, 'work')),
+  );
+  const hasOutage = () => second.happened.some(({ name }) => name === 'outage_began');
+  await second.event('settled', () => hasOutage() || countOf(second, 'dead_lettered') === 5);
+  expect(hasOutage()).toBe(false);
 });

@@ -109,6 +109,51 @@ test('executions that started before the circuit opened neither close nor reopen
   expect(breaker.isOpen).toBe(false);
 });
 
+test.each([3, 10, 500])(
+  'the retries of %i bad tasks keep the circuit closed once another task has succeeded',
+  (count) => {
+    const list = failures(count).flatMap((bad): [string, HealthSignal][] => [
+      bad,
+      ['good', 'available'],
+    ]);
+    expect(runAll(newBreaker(), [...list, ...failures(4 * count, count)])).toBe(0);
+  },
+);
+
+test('the retries of bad tasks do not hide an outage of the other tasks', () => {
+  const breaker = newBreaker();
+  runAll(breaker, [
+    ['bad', 'unavailable'],
+    ['good', 'available'],
+  ]);
+  const mixed = failures(10).flatMap((one): [string, HealthSignal][] => [
+    ['bad', 'unavailable'],
+    one,
+  ]);
+  expect(runAll(breaker, mixed)).toBe(1);
+});
+
+test('a slow good task closes a circuit that a few bad tasks have opened, for good', () => {
+  const breaker = newBreaker();
+  const slow = breaker.begin();
+  expect(runAll(breaker, failures(10, 3))).toBe(1);
+  breaker.end(slow, 'good', 'available', 0);
+  runAll(breaker, failures(30, 3));
+  expect(breaker.isOpen).toBe(false);
+});
+
+test.each([
+  [1, true],
+  [2, true],
+  [10, false],
+  [20, false],
+])('five failures each of 20 tasks at %i hosts leave the circuit open: %s', (hosts, isOpen) => {
+  const breaker = newBreaker();
+  for (const [task] of failures(100, 20))
+    breaker.end(breaker.begin(), task, 'unavailable', 0, `host-${Number(task) % hosts}`);
+  expect(breaker.isOpen).toBe(isOpen);
+});
+
 const errorWith = (more: Partial<RunError>): RunError => ({ name: 'Error', message: '', ...more });
 
 test.each<[isUnavailable: boolean, error: Partial<RunError>]>([
@@ -123,6 +168,10 @@ test.each<[isUnavailable: boolean, error: Partial<RunError>]>([
   [true, { message: 'timeout of 300 ms exceeded' }],
   [true, { message: 'Request timed out.' }],
   [true, { message: 'Connection error.' }],
+  [true, { message: 'Connection refused (127.0.0.1:5432)' }],
+  [true, { message: 'Connection terminated unexpectedly' }],
+  [true, { message: 'the database system is starting up' }],
+  [true, { message: 'Connection lost: The server closed the connection.' }],
   [false, { httpStatus: 429 }],
   [false, { httpStatus: 404, message: 'ECONNREFUSED' }],
   [false, { name: 'ZodError', message: 'timeout: expected a number' }],
