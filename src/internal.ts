@@ -318,3 +318,4 @@ export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { readPercent, reportProgress } from './tasks/taskProgress';
 export { checkToken, readToken } from './tasks/token';
 export { startExecutionSpan } from './telemetry/executionSpan';
+export type { FailedOutput } from './domain/outcome';

@@ -52,7 +52,9 @@ import { DEFAULTS } from './options';
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
-  const { metersRequests, storesOutputAsResult } = behaviourOf(context.getNode());
+  const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(
+    context.getNode(),
+  );
   if (context.getMode() === 'retry' && metersRequests && !isTest(context)) {
     await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
   }
@@ -60,7 +62,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   // run even if its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
-  if (storesOutputAsResult) requestOutput(context);
+  if (storesOutputAsResult) requestOutput(context, failsOnLastErrors);
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.
   if (!canFollowExecution(context)) {
     await watchPaidNodes(context, undefined, items);

@@ -5,16 +5,16 @@ import {
   reportExecutionEnd,
   reportExecutionEndWithRetry,
   type RunEnd,
-  type RunError,
   type WithRedis,
 } from '../../src/internal';
 import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { registerCaller } from './failExecution';
-import { readRunError } from './runError';
+import { keptOf, readRunError } from './runError';
 import { obeyStop } from './stopWatch';
-import { taskOutputsOf } from './taskOutputs';
+import { taskOutputsOf, warnOfLastErrors } from './taskOutputs';
 import {
   afterExecution,
+  beforeSavingSuccess,
   canFollowExecution,
   executionDeadline,
   executionKey,
@@ -155,6 +155,7 @@ export function onExecutionEnd(
     if (end.kind === 'stopped' && isTimeout) return timedOut(execution);
     return { ...end, error: keptOf(end.error, execution) };
   };
+  beforeSavingSuccess(context, ({ data }) => warnOfLastErrors(data));
   afterExecution(context, async (run) => {
     await prepareEnd(key, run);
     await ended(readEnd(run)).catch(() => undefined);
@@ -164,12 +165,6 @@ export function onExecutionEnd(
 export function timedOut(execution: string): RunEnd {
   const message = "the execution exceeded n8n's workflow timeout";
   return { kind: 'failed', error: { name: 'RunTimeout', message, execution } };
-}
-
-/** Reduces an error to the fields that the retry policy needs, plus the ID of the execution that has the full error. */
-export function keptOf(error: RunError, execution: string): RunError {
-  const { name, message, code, httpStatus, refusal, retryAfterMs, node, host } = error;
-  return { name, message, code, httpStatus, refusal, retryAfterMs, node, host, execution };
 }
 
 /**

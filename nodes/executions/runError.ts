@@ -80,6 +80,12 @@ export function readRunError(
   };
 }
 
+/** Reduces an error to the fields that the retry policy needs, plus the ID of the execution that has the full error. */
+export function keptOf(error: RunError, execution: string): RunError {
+  const { name, message, code, httpStatus, refusal, retryAfterMs, node, host } = error;
+  return { name, message, code, httpStatus, refusal, retryAfterMs, node, host, execution };
+}
+
 /** Masks secrets before truncating, because a truncated secret might not be recognised. */
 const cut = (text: string, max: number) => (text.length <= max ? text : truncate(mask(text), max));
 

@@ -24,7 +24,8 @@ import { liveTokensIn } from './deliveryFinder';
 import { behaviourOf } from '../shared/versions';
 import { readUnmeteredAfterWait } from './meteringGaps/afterWait';
 import { taskOutputsOf } from './taskOutputs';
-import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
+import { endBy, endOf, timedOut, timeOf } from './executionEnd';
+import { keptOf } from './runError';
 
 /**
  * How long to delay a task after n8n's unsupported "Engine 2.0" refused to run it, in ms. The delay gives n8n time to

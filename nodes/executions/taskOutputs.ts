@@ -1,10 +1,18 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
-import { checkDepth, claimsWithin, creatorOf, type TaskOutput } from '../../src/internal';
+import {
+  checkDepth,
+  claimsWithin,
+  creatorOf,
+  type FailedOutput,
+  type TaskOutput,
+} from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../internals/executionRecord';
 import { lastOutputs } from '../internals/lastOutput';
+import { keptOf, readRunError } from './runError';
+import { setWarning } from '../internals/nodeRuns';
 
 /**
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
@@ -15,7 +23,7 @@ import { lastOutputs } from '../internals/lastOutput';
 export function taskOutputsOf(
   execution: string,
   record: ExecutionRecord,
-): ReadonlyMap<string, TaskOutput> | undefined {
+): ReadonlyMap<string, TaskOutput | FailedOutput> | undefined {
   try {
     return readOutputs(execution, record);
   } catch {
@@ -25,20 +33,40 @@ export function taskOutputsOf(
   }
 }
 
+/** Explains at its last node why an execution that n8n shows as successful has not finished its task. */
+export function warnOfLastErrors(record: ExecutionRecord): void {
+  for (const { failure } of lastOutputs(record) ?? []) {
+    if (!failure) continue;
+    const remedy =
+      'To accept the error, connect another node after this one, or put Task: Complete before it.';
+    setWarning(
+      record,
+      failure.node.name,
+      'An attempt fails if its last node outputs only errors. ',
+      remedy,
+    );
+  }
+}
+
 function readOutputs(
   execution: string,
   record: ExecutionRecord,
-): Map<string, TaskOutput> | undefined {
+): Map<string, TaskOutput | FailedOutput> | undefined {
   const all = lastOutputs(record);
   if (!all) return undefined;
   const deliveries = all.map(({ start }) => deliveryOf(start.json) ?? '');
   // In a batch, stored payloads are owned by the execution, so all of its tasks may reference them.
   const shared = all.length > 1 ? nameOfRecord(execution, record) : undefined;
-  const outputs = new Map<string, TaskOutput>();
-  for (const [at, { start, items }] of all.entries()) {
+  const outputs = new Map<string, TaskOutput | FailedOutput>();
+  for (const [at, { start, items, failure }] of all.entries()) {
     const own = deliveries[at] ?? '';
     const token = liveTokenOf(own);
     if (!token) continue;
+    if (failure) {
+      const error = readRunError({ node: failure.node }, failure.error);
+      outputs.set(token.key, { kind: 'failed', error: keptOf(error, execution) });
+      continue;
+    }
     const access = {
       // Tasks sent by release 1.0 carry no list of permissions, so they may read every stored payload that they
       // reference.

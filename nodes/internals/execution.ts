@@ -26,6 +26,17 @@ export function afterExecution(context: object, handler: (run: IRun) => Promise<
   additionalData(context).hooks?.addHandler?.('workflowExecuteAfter', handler);
 }
 
+/** Registers a handler for the end of an execution that has run all its nodes, before n8n saves it. Ignores its errors. */
+export function beforeSavingSuccess(context: object, handler: (run: IRun) => void): void {
+  additionalData(context).hooks?.handlers?.workflowExecuteAfter?.unshift((run) => {
+    try {
+      if (!run.data.resultData.error && !run.waitTill) handler(run);
+    } catch {
+      // An error would keep n8n from saving the execution.
+    }
+  });
+}
+
 /** Registers a handler for the start of each node run. n8n awaits the handler, unless the node is a sub-node. */
 export function beforeNode(context: object, handler: (node: string) => Promise<void>): void {
   additionalData(context).hooks?.addHandler?.('nodeExecuteBefore', handler);

@@ -6,9 +6,9 @@ import type {
   IPairedItemData,
   IRunExecutionData,
   ISourceData,
-  ITaskData,
 } from 'n8n-workflow';
 
+import { errorIn, isPassedOn, type LenientNode, lenientNodes, type NodeRun } from './ownErrors';
 import { nodesOfWorkflow } from './workflowNodes';
 
 /*
@@ -22,6 +22,8 @@ interface Plan {
   readonly trigger: string;
   /** Node outputs whose items must not become a task's result, as pairs of node name and output index. */
   readonly ignored: readonly (readonly [node: string, output: number])[];
+  /** Set if a task fails when its last node has output nothing but its own errors. */
+  readonly lenient?: readonly LenientNode[] | undefined;
 }
 
 /** Matches node types that emit their discarded items on a hidden second output. */
@@ -40,12 +42,14 @@ export const isDetachedCall = ({ type, disabled, parameters }: INode): boolean =
  * Stores the information that `lastOutputs` needs in the execution's flow context, where it survives a Wait node and a
  * manual retry.
  */
-export function requestOutput(context: IExecuteFunctions): void {
-  const ignored = nodesOfWorkflow(context).flatMap((node): Plan['ignored'] => {
+export function requestOutput(context: IExecuteFunctions, findsErrors = false): void {
+  const nodes = nodesOfWorkflow(context);
+  const ignored = nodes.flatMap((node): Plan['ignored'] => {
     if (FILTER.test(node.type)) return [[node.name, 1]];
     return isDetachedCall(node) ? [[node.name, 0]] : [];
   });
-  const plan: Plan = { trigger: context.getNode().name, ignored };
+  const lenient = findsErrors ? lenientNodes(nodes) : undefined;
+  const plan: Plan = { trigger: context.getNode().name, ignored, lenient };
   context.getContext('flow')[PLAN] = plan;
 }
 
@@ -54,13 +58,16 @@ export interface LastOutput {
   readonly start: INodeExecutionData;
   /** The final output items for the trigger item. Undefined if they cannot be attributed to that item alone. */
   readonly items: readonly INodeExecutionData[] | undefined;
+  /** Set if the final items are nothing but the last node's own errors. */
+  readonly failure?: LastFailure | undefined;
 }
 
-/** One run of a node. */
-interface NodeRun {
-  readonly node: string;
-  readonly index: number;
-  readonly task: ITaskData;
+export interface LastFailure {
+  readonly node: LenientNode;
+  /** The objects that describe the first error. */
+  readonly error: readonly unknown[];
+  /** The indexes of the node's runs that have output the errors. */
+  readonly runs: readonly number[];
 }
 
 /** The indexes of the trigger's items that an item may come from. */
@@ -74,21 +81,40 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
   const starts = runData[plan.trigger]?.[0]?.data?.main?.[0] ?? [];
   const runs = mainRunsOf(record);
   const finalItems = finalItemsOf(runs, plan);
+  const outputOf = (last: readonly NodeRun[], isOwn: (item: INodeExecutionData) => unknown) => {
+    const all = last.flatMap((run) =>
+      finalItems(run)
+        .filter(isOwn)
+        .map((item) => ({ run, item })),
+    );
+    return { items: all.map(({ item }) => item), failure: failureIn(all, runs, plan) };
+  };
   if (starts.length === 1) {
-    const items = runs.filter(({ node }) => node === lastNodeExecuted).flatMap(finalItems);
-    return starts.map((start) => ({ start, items }));
+    const last = runs.filter(({ node }) => node === lastNodeExecuted);
+    return starts.map((start) => ({ start, ...outputOf(last, () => true) }));
   }
   const { origins, handled } = traceOrigins(runs, plan.trigger, new Set(starts.keys()));
   return starts.map((start, own) => {
     // The tasks of a batch may take different branches, so each has its own last node.
     const reached = runs.filter((run) => handled.get(run)?.has(own));
-    const last = reached.at(-1)?.node;
-    const items = reached
-      .filter(({ node }) => node === last)
-      .flatMap(finalItems)
-      .filter((item) => origins.get(item)?.has(own));
-    return { start, items: items.every((one) => origins.get(one)?.size === 1) ? items : undefined };
+    const last = reached.filter(({ node }) => node === reached.at(-1)?.node);
+    const { items, failure } = outputOf(last, (item) => origins.get(item)?.has(own));
+    const isPaired = items.every((one) => origins.get(one)?.size === 1);
+    return { start, items: isPaired ? items : undefined, failure };
   });
+}
+
+function failureIn(
+  final: readonly { readonly run: NodeRun; readonly item: INodeExecutionData }[],
+  runs: readonly NodeRun[],
+  { lenient = [] }: Plan,
+): LastFailure | undefined {
+  const [first] = final;
+  const node = lenient.find(({ name }) => name === first?.run.node);
+  const error = first && node && errorIn(first.item, first.run, node);
+  if (!error || !final.every(({ item, run }) => errorIn(item, run, node))) return undefined;
+  if (!first.run.task.error && isPassedOn(first.item, node, runs, lenient)) return undefined;
+  return { node, error, runs: [...new Set(final.map(({ run }) => run.index))] };
 }
 
 /**

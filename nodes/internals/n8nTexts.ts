@@ -41,6 +41,12 @@ export const N8N_TEXTS = {
   /** The tool that n8n's agents call to return their final result when an output parser is connected. */
   finalTool: { from: ['@n8n/n8n-nodes-langchain'], wordings: ['format_final_json_response'] },
 
+  /** What AI Agent 1 and 2 return as their output at Max Iterations. */
+  agentStopped: {
+    from: ['@langchain/classic', 'langchain'],
+    wordings: ['Agent stopped due to max iterations.'],
+  },
+
   canceledByUser: ofWorkflow(CANCELLATION.byUser),
   canceledByTimeout: ofWorkflow(CANCELLATION.byTimeout),
   canceledByShutdown: ofWorkflow(CANCELLATION.byShutdown),

@@ -144,6 +144,8 @@ const SINCE = {
   holdsAtBudget: 4,
   /** A model without a price counts against budgets at an assumed price, instead of being rejected. */
   assumesPrices: 4,
+  /** An attempt fails if its last node has output nothing but its own errors. */
+  failsOnLastErrors: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

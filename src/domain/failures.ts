@@ -79,7 +79,7 @@ export function obstacleOf(result: RunResult): Obstacle | undefined {
   if (result.kind === 'retry_later') return result.isFree ? 'held' : undefined;
   const error = errorOf(result);
   if (!error) return undefined;
-  const isReported = result.kind === 'fail';
+  const isReported = result.kind === 'fail' && !result.isUnhandled;
   if (isServerUnavailable(error)) return isReported ? 'reported' : 'unavailable';
   const isBusy = error.httpStatus === 408 || classifyError(error, []) === 'rate_limited';
   return isBusy && !isReported ? 'busy' : undefined;

@@ -79,9 +79,15 @@ const endSchema = z.discriminatedUnion('kind', [
 
 export type RunEnd = z.infer<typeof endSchema>;
 
+/** A task whose last node has output nothing but its own errors. n8n counts such an execution as successful. */
+export interface FailedOutput {
+  readonly kind: 'failed';
+  readonly error: RunError;
+}
+
 /** How an execution ended. After a success, `outputs` holds the last node's output for each task key. */
 export type ExecutionEnd = RunEnd & {
-  readonly outputs?: ReadonlyMap<string, TaskOutput> | undefined;
+  readonly outputs?: ReadonlyMap<string, TaskOutput | FailedOutput> | undefined;
 };
 
 /** A daily or monthly budget that has rejected a request, and should hold the other tasks too. */
@@ -113,8 +119,8 @@ const outcomeSchema = z.discriminatedUnion('kind', [
     result: z.custom<Json>().optional(),
     claims: z.array(z.string()).optional(),
   }),
-  /** Treated like a run that failed with this error. */
-  z.object({ kind: z.literal('fail'), error: errorSchema }),
+  /** Treated like a run that failed with this error. With `isUnhandled`, it is the last node's output, not a report. */
+  z.object({ kind: z.literal('fail'), error: errorSchema, isUnhandled: z.boolean().optional() }),
   /**
    * Runs the task again after `afterMs`, which defaults to the usual backoff.
    *

@@ -184,6 +184,10 @@ export async function reportExecutionEnd(
   as: 'ended' | 'complete' = 'ended',
 ): Promise<void> {
   const own = outputs?.get(token.key);
+  if (own?.kind === 'failed') {
+    await recordOutcome(redis, token, { kind: 'fail', error: own.error, isUnhandled: true });
+    return;
+  }
   const output = own && (await prepareOutput(redis, token, own));
   const outcome: TaskOutcome = as === 'ended' ? { kind: as, end } : { kind: as };
   const [reply] = await recordOutcome(redis, token, outcome, { output });

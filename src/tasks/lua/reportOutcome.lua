@@ -84,7 +84,11 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   return {'recorded', state, group}
 end
 
-if not is_current then return {'stale', state} end
+if not is_current then
+  -- n8n may report this run to the trigger as a success, which would finish the task even after its timeout.
+  if ARG.outcome == 'fail' and state ~= '' and state ~= 'done' then mark_not_done(KEY.task, task, ARG.fence) end
+  return {'stale', state}
+end
 -- The first outcome wins, except that `ended` may be overwritten. A pause at a Wait node also reports `ended`, and the
 -- execution may resume before the trigger has processed that report.
 if task.outcome and task.outcome ~= 'ended' then return {'already', task.outcome} end
