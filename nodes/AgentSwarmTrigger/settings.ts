@@ -83,6 +83,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
       factor: take('backoffMultiplier'),
       capMs: take('maxBackoffMinutes', MINUTE_MS),
       nonRetryableStatuses: take('nonRetryableStatuses', readStatuses),
+      skipsFutile: behaviourOf(context.getNode()).skipsFutileRetries,
       snoozes: take('maxSnoozes'),
       maxSnoozeMs: take('maxSnoozeHours', HOUR_MS),
     },

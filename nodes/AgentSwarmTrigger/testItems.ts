@@ -19,8 +19,11 @@ import {
   type UnmatchedPath,
   withRedis,
 } from '../../src/internal';
+import { describeFutileNodes } from '../executions/futileErrors';
 import { toNodeItems } from '../executions/runHost';
 import { sampleScopeOf } from '../executions/samples';
+import { runningWorkflow } from '../internals/execution';
+import { graphOf } from '../internals/nodeRuns';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { hintOnce } from '../shared/hints';
 import { MINUTE_MS } from '../shared/parameters';
@@ -59,6 +62,9 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
   const onUnmatched = (unmatched: UnmatchedPath) => warn(describeUnmatched(unmatched));
   const longSilence = settings.conversation && describeLongSilence(settings.conversation);
   if (longSilence) warn(longSilence);
+  describeFutileNodes(runningWorkflow(context) ?? graphOf(context), context.getNode().name).forEach(
+    warn,
+  );
   const json = readTestJson(form);
   if (json !== undefined) return toNodeItems([previewJson(json, settings, onUnmatched)]);
   const [broker, redis] = [await brokerOf(form), await redisOf(form)];

@@ -10,6 +10,7 @@ import {
   formatError,
   howToMove,
   listDeadLettersCommand,
+  memoize,
   rateLimiterFor,
   readCallbackSettings,
   SHORTAGE_REMEDIES,
@@ -19,9 +20,11 @@ import type { OpenTrigger } from '../activation/backgroundStart';
 import { triggerIdOf } from '../activation/startReport';
 import { startTrigger } from '../activation/startTrigger';
 import { brokerOf, redisOf } from '../shared/credentials';
+import { describeFutile, describeFutileNodes } from '../executions/futileErrors';
 import { n8nRuns } from '../executions/runHost';
 import { checkActivation } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
+import { graphOf } from '../internals/nodeRuns';
 import { nameIn } from '../shared/queueFields';
 import { noRateLimit } from '../shared/rateLimitErrors';
 import { describeLongSilence, throttledUnmatched } from './conversationWarnings';
@@ -41,8 +44,9 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
   checkMeteringForm(context);
   const workflow = context.getWorkflow();
   const longSilence = conversation && describeLongSilence(conversation);
-  if (longSilence) {
-    context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${longSilence}`);
+  const futile = describeFutileNodes(graphOf(context), context.getNode().name);
+  for (const warning of [longSilence, ...futile]) {
+    if (warning) context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${warning}`);
   }
   watchForShutdown();
   const log = logEvents(context, settings.topology.queue);
@@ -114,6 +118,10 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
     if (problem !== text) logger.warn(`Agent Swarm: queue "${queue}": ${text}`);
     problem = text;
   };
+  const warnOnce = memoize((text: string) => {
+    logger.warn(`Agent Swarm: queue "${queue}": ${text}`);
+    return true;
+  });
   const logs: { readonly [N in EventName]?: (event: ConsumerEvents[N]) => void } = {
     unavailable: ({ server, error }) => warn(`${server}: ${error}`),
     ready() {
@@ -130,6 +138,7 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
       logger.warn(
         `Agent Swarm: executions of queue "${queue}" keep failing: ${error}. The circuit breaker is open, so one task runs at a time until one succeeds.`,
       ),
+    futile_error: ({ node, remedy }) => warnOnce(describeFutile(node, remedy)),
     budget_hold: ({ text }) => logger.warn(`Agent Swarm: ${text}`),
     outage_ended: () =>
       logger.info(`Agent Swarm: executions of queue "${queue}" are succeeding again`),

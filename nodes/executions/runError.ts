@@ -14,6 +14,7 @@ import {
   waitInText,
 } from '../../src/internal';
 import { statusOfMessage } from '../internals/n8nTexts';
+import { remedyFor } from './futileErrors';
 
 const MAX_MESSAGE = 2000;
 const MAX_STACK = 4000;
@@ -64,10 +65,11 @@ export function readRunError(
     hasWait: retryAfterMs !== undefined,
     isModel: isModel ?? layers.some(({ node }) => callsModel(stringIn(fieldsOf(node)?.type))),
   };
+  const message = readMessage(layers);
   const stack = firstIn(outer, (layer) => stringIn(layer.stack));
   return {
     name: firstIn(outer, ({ name }) => stringIn(name)) ?? 'Error',
-    message: readMessage(layers),
+    message,
     httpStatus,
     stack: stack && cut(stack, MAX_STACK),
     node: firstIn(outer, ({ node }) =>
@@ -77,13 +79,13 @@ export function readRunError(
     code: readCode(layers),
     refusal: readRefusal(response),
     retryAfterMs,
+    remedy: httpStatus === undefined ? remedyFor(message) : undefined,
   };
 }
 
-/** Reduces an error to the fields that the retry policy needs, plus the ID of the execution that has the full error. */
-export function keptOf(error: RunError, execution: string): RunError {
-  const { name, message, code, httpStatus, refusal, retryAfterMs, node, host } = error;
-  return { name, message, code, httpStatus, refusal, retryAfterMs, node, host, execution };
+/** Replaces an error's stack with the ID of the execution that has the full error. */
+export function keptOf({ stack: _stack, ...error }: RunError, execution: string): RunError {
+  return { ...error, execution };
 }
 
 /** Masks secrets before truncating, because a truncated secret might not be recognised. */

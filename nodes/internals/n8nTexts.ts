@@ -23,6 +23,11 @@ export const CANCELLATION = {
 } as const;
 
 const ofWorkflow = (text: string): N8nText => ({ from: ['n8n-workflow'], wordings: [text] });
+const ofCoreNodes = (text: string): N8nText => ({ from: ['n8n-nodes-base'], wordings: [text] });
+const ofAiNodes = (text: string): N8nText => ({
+  from: ['@n8n/n8n-nodes-langchain'],
+  wordings: [text],
+});
 
 export const N8N_TEXTS = {
   /** Begins each refusal of n8n's second engine. */
@@ -39,13 +44,23 @@ export const N8N_TEXTS = {
     since: '2.41.1',
   },
   /** The tool that n8n's agents call to return their final result when an output parser is connected. */
-  finalTool: { from: ['@n8n/n8n-nodes-langchain'], wordings: ['format_final_json_response'] },
+  finalTool: ofAiNodes('format_final_json_response'),
 
   /** What AI Agent 1 and 2 return as their output at Max Iterations. */
   agentStopped: {
     from: ['@langchain/classic', 'langchain'],
     wordings: ['Agent stopped due to max iterations.'],
   },
+
+  // The errors that no retry can fix: see `futileErrors.ts`.
+  maxIterations: ofAiNodes(
+    'The agent could not complete the task within the allowed number of iterations',
+  ),
+  noWebhook: ofCoreNodes('No Webhook node found in the workflow'),
+  noFormTrigger: ofCoreNodes('Form Trigger node must be set before this node'),
+  noChatTrigger: ofAiNodes('Workflow must be started from a chat trigger node'),
+  noSession: ofAiNodes('No session ID found'),
+  noPrompt: ofAiNodes('Expected to find the prompt in an input field called'),
 
   canceledByUser: ofWorkflow(CANCELLATION.byUser),
   canceledByTimeout: ofWorkflow(CANCELLATION.byTimeout),
@@ -65,7 +80,8 @@ export const N8N_TEXTS = {
   serverOffline: ofWorkflow('perhaps the server is offline'),
   timedOut: ofWorkflow('The connection timed out'),
   unknownHost: ofWorkflow('The connection cannot be established'),
-  rateLimit: { from: ['@n8n/n8n-nodes-langchain'], wordings: ['OpenAI: Rate limit reached'] },
+  databaseRefused: ofCoreNodes('Connection refused'),
+  rateLimit: ofAiNodes('OpenAI: Rate limit reached'),
   invalid: { from: ['zod'], wordings: ['ZodError'] },
   /** Part of the template with which HTTP Request keeps the status and body of an error response. */
   quotedBody: {

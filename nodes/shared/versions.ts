@@ -146,6 +146,8 @@ const SINCE = {
   assumesPrices: 4,
   /** An attempt fails if its last node has output nothing but its own errors. */
   failsOnLastErrors: 4,
+  /** An error that only a change to the workflow can fix, such as an agent's Max Iterations, is not retried. */
+  skipsFutileRetries: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -49,6 +49,8 @@ export interface ConsumerEvents {
   lanes_exhausted: { readonly reason: LaneShortage };
   outage_began: { readonly since: string; readonly error: string };
   outage_ended: { readonly since: string };
+  /** A task has failed with an error that only a change to its workflow can fix. */
+  futile_error: { readonly node: string; readonly remedy: string };
   budget_hold: { readonly text: string };
   paused: { readonly by: string | null; readonly at: string };
   resumed: Record<string, never>;

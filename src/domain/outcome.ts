@@ -47,6 +47,8 @@ const errorSchema = z.object({
   refusal: z.enum(REFUSALS).optional(),
   /** The retry delay that the server requested, in ms. */
   retryAfterMs: z.number().optional(),
+  /** What to change in the workflow. Set only if every attempt would end with this error. */
+  remedy: z.string().optional(),
 });
 
 export type RunError = z.infer<typeof errorSchema>;

@@ -31,6 +31,8 @@ export const retrySchema = z.object({
   capMs: integer(100, DAY_MS).default(15 * 60_000),
   /** HTTP statuses of errors that are not retried. */
   nonRetryableStatuses: z.array(integer(400, 599)).default([...NON_RETRYABLE_STATUSES]),
+  /** Whether an error with a `remedy` is dead-lettered without a retry. */
+  skipsFutile: z.boolean().optional(),
   /** The number of snoozes (retries that do not use an attempt) after which a task is dead-lettered. */
   snoozes: integer(0, 100_000).default(100),
   /** How long a task may keep being snoozed (retried without using an attempt), in ms from its first snooze. */

@@ -178,3 +178,20 @@ export function rootsOf(workflow: WorkflowGraph, node: string): string[] {
   for (const name of all) for (const target of targetsOf(workflow, name, false)) all.add(target);
   return [...all].filter((name) => targetsOf(workflow, name, false).length === 0);
 }
+
+/**
+ * Returns the names of the nodes in `starts`, and of all nodes that their items can reach.
+ *
+ * @param ends the nodes beyond which the search does not go
+ */
+export function nodesAfter(
+  workflow: WorkflowGraph,
+  starts: readonly string[],
+  ends: readonly string[] = [],
+): Set<string> {
+  const names = new Set(starts);
+  for (const name of names) {
+    if (!ends.includes(name)) for (const next of targetsOf(workflow, name, true)) names.add(next);
+  }
+  return names;
+}

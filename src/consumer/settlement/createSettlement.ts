@@ -30,6 +30,7 @@ import { Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
 import type { IdWriter } from '../../tasks/ids/idWriter';
 import type { ListWriter } from '../../tasks/lists/listWriter';
+import { errorOf } from '../../domain/failures';
 
 export interface SettlementPartOptions {
   readonly settings: ConsumerSettings;
@@ -125,8 +126,10 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
     postponed: options.postponed,
-    decideNextState: (result, { task, attemptInfo }) =>
-      decideNextState(result, {
+    decideNextState(result, { task, attemptInfo }) {
+      const { node = workflow.name, remedy } = errorOf(result) ?? {};
+      if (remedy) emit('futile_error', { node, remedy });
+      return decideNextState(result, {
         task,
         attemptInfo,
         policy: settings.retry,
@@ -134,7 +137,8 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
         isEarly: releaseOf(task)?.cause === 'outage_ended',
         now: currentTime(),
         random: Math.random(),
-      }),
+      });
+    },
     hasDeadLetter: (id, orRemoved) =>
       retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',

@@ -131,6 +131,9 @@ function failed(
   given: RetryContext,
   withoutRetries: Reason = 'execution_failed',
 ): NextState {
+  if (error.remedy && given.policy.skipsFutile) {
+    return deadLetter('execution_failed', error.remedy, error);
+  }
   if (given.policy.ifRunFails === 'dead_letter') {
     return deadLetter(withoutRetries, error.message, error);
   }
