@@ -91,7 +91,7 @@ export type { ReplayOptions } from './deadLetters/replay';
 export { deadLettersOf, describeLeftAlone, type LeftAlone } from './deadLetters/sources';
 export { describeSuperseded } from './deadLetters/superseded';
 export { dispatch, type DispatchResult } from './dispatch/dispatch';
-export { numberOccurrence } from './dispatch/occurrences';
+export { executionName, numberOccurrence } from './dispatch/occurrences';
 export {
   type DispatchRequest,
   isValidIntent,
@@ -108,7 +108,7 @@ export type { CallUsage, ModelRequest } from './domain/llmRequest';
 export { readTraceparent } from './domain/message';
 export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
-export type { ExecutionEnd, RunEnd, RunError } from './domain/outcome';
+export type { ExecutionEnd, FailedOutput, RunEnd, RunError } from './domain/outcome';
 export {
   COMPATIBLE,
   compatibleNameAt,
@@ -151,6 +151,7 @@ export {
   type TaskName,
   type TaskTenant,
 } from './domain/task';
+export { describeStart, type PreviousRun, type RunIdentity } from './domain/startingPoint';
 export { titleOf } from './domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
@@ -200,7 +201,12 @@ export { isLlmRequest, type PaidApi, recognizeApi } from './metering/providerApi
 export { isProviderCredential, isProviderHost } from './metering/providerHosts';
 export type { CostReport } from './metering/reportedCosts';
 export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';
-export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
+export {
+  continueNumbering,
+  type NamedRequest,
+  nameRequest,
+  type RequestContent,
+} from './metering/requestNames';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
 export { describeAssumedPrice } from './metering/unpricedModels';
@@ -272,6 +278,7 @@ export {
 export { readGroupRecord } from './redis/groupRecord';
 export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
+export { startAttempt } from './tasks/attemptStart';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { mustEnd, STOP_WARNINGS, type StopState } from './tasks/executionStops';
@@ -318,4 +325,3 @@ export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { readPercent, reportProgress } from './tasks/taskProgress';
 export { checkToken, readToken } from './tasks/token';
 export { startExecutionSpan } from './telemetry/executionSpan';
-export type { FailedOutput } from './domain/outcome';

@@ -16,6 +16,7 @@ import {
   withRedis,
   type WithRedis,
 } from '../../src/internal';
+import { storeDigests } from '../executions/runDigests';
 import { obeyStop } from '../executions/stopWatch';
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
@@ -37,8 +38,9 @@ import { behaviourOf } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { ExecutionMeter } from '../metering/executionMeter';
 import { startMetering } from '../metering/meterExecution';
+import { continueAttempt } from './continueAttempt';
 import { redisOfExecution } from './executionRedis';
-import { readTimeouts } from './formValues';
+import { continuesAtFailedNode, readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
 import { DEFAULTS } from './options';
 
@@ -52,9 +54,8 @@ import { DEFAULTS } from './options';
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
-  const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(
-    context.getNode(),
-  );
+  const trigger = context.getNode();
+  const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(trigger);
   if (context.getMode() === 'retry' && metersRequests && !isTest(context)) {
     await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
   }
@@ -70,6 +71,8 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   }
   keepConnections(context);
   takeOwnNodes(context);
+  const continues = continuesAtFailedNode(trigger);
+  if (continues) storeDigests(context);
   registerCaller(context);
   warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
   const endSpans = startSpans(context, items);
@@ -80,22 +83,17 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
     endSpans(end);
     await (await following).ended(end);
   });
-  const own = await following.then(
-    ({ own: held }) => held,
-    () => undefined,
-  );
+  const { own, retried = [] } = (await following.catch(() => undefined)) ?? {};
   await hinting;
   const isHeld = (_item: unknown, at: number) => own?.[at] ?? true;
   await meterTasks(context, items, isHeld, redis);
   const held = items.filter(isHeld);
+  const withSettings: WithRedis = async (operation) => await withRedis(await redis, operation);
+  // Restore the earlier runs before paid nodes are watched, or those among them would be listed a second time.
+  if (continues)
+    await Promise.all(retried.map((token) => continueAttempt(context, withSettings, token)));
   await watchPaidNodes(context, redis, held);
-  obeyStop(context, () =>
-    redis.then(
-      (settings): WithRedis =>
-        (operation) =>
-          withRedis(settings, operation),
-    ),
-  );
+  obeyStop(context, () => Promise.resolve(withSettings));
   return held;
 }
 

@@ -1,5 +1,6 @@
-import type { IExecuteFunctions, ITriggerFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, ITriggerFunctions } from 'n8n-workflow';
 
+import { ownValueAt, ValidationError } from '../../src/internal';
 import { TRIGGER_COLLECTIONS } from '../legacy/trigger';
 import { behaviourOf } from '../shared/versions';
 import { queueForm } from './description';
@@ -39,4 +40,20 @@ export function readTimeouts(context: IExecuteFunctions): Values {
     ? ['options.timeouts.values']
     : ['leasesAndTimeouts', 'options'];
   return merged(paths.map((path) => context.getNodeParameter(path, 0, {})));
+}
+
+/**
+ * Reads Retry From.
+ *
+ * @throws ValidationError if a workflow's JSON has another value than the two choices
+ */
+export function continuesAtFailedNode(trigger: INode): boolean {
+  const chosen = ownValueAt(trigger.parameters, ['options', 'retries', 'values', 'retryFrom']);
+  if (chosen === undefined) return behaviourOf(trigger).retriesFromFailedNode;
+  if (chosen === 'failed_node' || chosen === 'trigger') return chosen === 'failed_node';
+  throw new ValidationError(
+    'Retry From',
+    'is not one of its choices',
+    'Select Failed Node or Trigger.',
+  );
 }

@@ -214,6 +214,25 @@ const retries = field.group('Retries', {
       default: DEFAULTS.retry.ifRunFails,
     },
   ),
+  retryFrom: field.choice(
+    'Retry From',
+    'Where a task starts again after a service error, such as HTTP 429, 5xx or a lost connection, or after a wait for a budget or an n8n slot. After any other error it starts at the trigger.',
+    {
+      choices: {
+        failed_node: [
+          'Failed Node',
+          'Keeps the output of the earlier nodes, so that e-mails and other writes are not repeated. n8n must save failed executions.',
+        ],
+        trigger: [
+          'Trigger',
+          'Runs all nodes again, for workflows that must load fresh data in each attempt',
+        ],
+      },
+      default: 'trigger',
+      newDefault: { since: 'retriesFromFailedNode', value: 'failed_node' },
+      noDataExpression: true,
+    },
+  ),
   maxAttempts: field.number(
     'Max Attempts',
     'Number of failed attempts, including the first, after which a task is dead-lettered',

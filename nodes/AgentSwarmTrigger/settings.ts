@@ -22,7 +22,7 @@ import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
 import { retiredFields } from '../shared/retiredFields';
 import { behaviourOf } from '../shared/versions';
 import { queueForm } from './description';
-import { readFormValues } from './formValues';
+import { continuesAtFailedNode, readFormValues } from './formValues';
 import { consumerOptions } from './options';
 import { readParameter, readPath } from './pathFields';
 
@@ -36,6 +36,8 @@ const FIELDS = propertiesOf({ ...retiredFields, ...queueForm, ...consumerOptions
  */
 export function readConsumerSettings(context: ITriggerFunctions): TriggerSettings {
   const values = readFormValues(context);
+  // Only executions use this option, but a wrong value must be refused before any task fails on it.
+  continuesAtFailedNode(context.getNode());
   return toSettings(triggerSchema, FIELDS, values, (take) => ({
     topology: {
       queue: take('queue', requiredName('Enter the name of the queue to consume.')),

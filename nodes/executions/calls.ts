@@ -1,6 +1,13 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { memoize, numberOccurrence, perObject, type RedisClient, sha256 } from '../../src/internal';
+import {
+  executionName,
+  memoize,
+  numberOccurrence,
+  perObject,
+  type RedisClient,
+  sha256,
+} from '../../src/internal';
 import { type Caller, callersOf, callingWorkflow } from '../internals/executionRecord';
 import type { DeliveryFinder } from './deliveryFinder';
 import { isTaskOrigin, nameOfCaller, nameOfExecution, placeOf, readOrigin } from './origin';
@@ -38,7 +45,7 @@ export const callsOf = perObject(async (context: IExecuteFunctions): Promise<Cal
 
 /** Identifies the outermost execution among all n8n installations. */
 export const outermostExecution = async (context: IExecuteFunctions): Promise<string> =>
-  `${context.getInstanceId()} ${(await callsOf(context)).executions.at(-1) ?? ''}`;
+  executionName(context.getInstanceId(), (await callsOf(context)).executions.at(-1) ?? '');
 
 /** Returns how often this node has met `subject` before, in all calls of its sub-workflow by the outermost execution. */
 export async function countEarlier(

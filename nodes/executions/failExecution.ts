@@ -1,7 +1,12 @@
-import type { IExecuteFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 
+import { perObject } from '../../src/internal';
+import { markInterrupted } from '../internals/checkpoint';
 import { afterExecution, executionKey, failBeforeNextNode } from '../internals/execution';
-import { callersOf } from '../internals/executionRecord';
+import { callersOf, flowContextOf } from '../internals/executionRecord';
+import { replaceNodeTypes, withExecute } from '../internals/nodeTypes';
+import { endWithError } from '../internals/workflowNodes';
+import { digestsIn } from './runDigests';
 
 /* Forces a running execution to fail, even if its nodes or agents would catch a thrown error and continue. */
 
@@ -18,7 +23,26 @@ export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'
   if (executionKey(callers.get(id) ?? {}) === executionKey(context)) return;
   callers.set(id, context);
   afterExecution(context, () => Promise.resolve(void callers.delete(id)));
+  if (digestsIn(flowContextOf(context))) replaceNodeTypes(context, interruptible);
 }
+
+/**
+ * Makes a node fail if `failExecution` is called while it runs, so that the next attempt continues at that node. If the
+ * execution only failed afterwards, the restored output would contain the interruption as a result, such as that of a tool.
+ */
+const interruptible = perObject((type: INodeType) =>
+  withExecute(type, async (context, run) => {
+    const earlier = fatalErrorOf(context);
+    const output = await (earlier ? Promise.reject(earlier) : run()).finally(() => {
+      if (!fatalErrorOf(context)) return;
+      endWithError(context, context.getNode().name);
+      if (!earlier) markInterrupted(context);
+    });
+    const error = fatalErrorOf(context);
+    if (error) throw error;
+    return output;
+  }),
+);
 
 /** Fails this execution before its next node starts. In a sub-workflow, also fails the calling task's execution. */
 export async function failExecution(

@@ -42,6 +42,10 @@ export const INTERNALS = {
     effect:
       'The end of an execution after a Wait node is unknown, and a sub-workflow cannot find the task of its caller.',
   },
+  execution_state: {
+    problem: 'the pending nodes of an execution cannot be replaced',
+    effect: 'Every retry starts at the trigger, and repeats the nodes before the failed one.',
+  },
   resume_token: {
     problem: 'runExecutionData.resumeToken is missing',
     effect: 'n8n may reject the request that resumes an execution waiting at Run in Parallel.',

@@ -46,6 +46,8 @@ interface AdditionalData {
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;
   };
+  /** The `executionIndex` of the next node run. */
+  currentNodeExecutionIndex?: number;
   /** The project that owns the running workflow. A sub-workflow has its own. */
   readonly projectId?: string;
   /** In a sub-workflow: the mode of the outermost execution. */

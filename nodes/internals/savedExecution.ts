@@ -1,3 +1,5 @@
+import { setTimeout } from 'node:timers/promises';
+
 import type {
   IConnections,
   IExecuteFunctions,
@@ -8,6 +10,7 @@ import type {
 } from 'n8n-workflow';
 
 import type { WaitingExecution } from '../../src/internal';
+import { readStatus } from './callChain';
 import { additionalData } from './context';
 import { n8nSetting } from './environment';
 import { executionDeadline, runningWorkflow, workflowSettings } from './execution';
@@ -79,6 +82,23 @@ export async function readStartItems(
 ): Promise<INodeExecutionData[]> {
   const record = await additionalData(context).getRunExecutionData?.(execution);
   return record ? callerIn(execution, record).startItems() : [];
+}
+
+/** A task that a node has postponed can start again before its execution has ended. */
+const END_WAIT_MS = 15_000;
+
+/** Reads the record of an execution that has ended, or is about to. Returns undefined if n8n does not keep it. */
+export async function readEndedExecution(
+  context: IExecuteFunctions,
+  execution: string,
+): Promise<IRunExecutionData | undefined> {
+  const giveUpAt = performance.now() + END_WAIT_MS;
+  while ((await readStatus(execution)) === 'running' && performance.now() < giveUpAt)
+    await setTimeout(250);
+  const record = await additionalData(context).getRunExecutionData?.(execution);
+  // In queue mode, a record and its files are deleted only some time after they were saved.
+  const isDeleted = deletedExecutions(context)[record?.resultData.error ? 'errors' : 'successes'];
+  return isDeleted ? undefined : record;
 }
 
 /**

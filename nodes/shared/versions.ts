@@ -148,6 +148,8 @@ const SINCE = {
   failsOnLastErrors: 4,
   /** An error that only a change to the workflow can fix, such as an agent's Max Iterations, is not retried. */
   skipsFutileRetries: 4,
+  /** Retry From is Failed Node by default. */
+  retriesFromFailedNode: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -210,6 +210,7 @@ function formatEvent(event: HistoryEvent): string {
   const { attempt, error, execution, due_at: due, group, reason } = event;
   const parts = [event.event.replace('_', ' ')];
   if (attempt !== undefined) parts.push(`attempt ${attempt}`);
+  if (event.start) parts.push(event.start.message);
   if (reason !== undefined) parts.push(reason);
   if (group) {
     const { group_id: id, state, total, done, canceled, unpublished, open } = group;

@@ -15,6 +15,7 @@ import { lua } from '../redis/scriptTypes';
  * | a `similar` key | the `exact` key under which the response is stored |
  * | `until:<exact key>` | until when a `similar` key with `TIMED_PREFIX` finds the response, as Unix time in ms |
  * | `reused:<exact key>` | `1` if the current attempt has reused the response |
+ * | `used:<exact key>` | `<fence> <time> <exact key> <similar key>` of the request that last stored or reused the response. The time is by n8n's clock: see `recordStart.lua` |
  * | `failed_in` | the node in which the previous attempt failed: see `evictRejected.lua` |
  * | `turn:<key>` | JSON records of the requests that produced a chat memory turn, each followed by a comma |
  * | `bytes` | the number of bytes written to the hash |
@@ -73,6 +74,7 @@ export async function readAnswer(
     isLast: token.isLast ?? false,
     exact: names?.exact,
     similar: names?.similar ?? '',
+    at: Date.now(),
   };
   const reply = await withRedisIfFast(withRedis, (redis) =>
     readResponseScript.run(redis, keysOf(redis, token), args),
@@ -117,7 +119,13 @@ async function store(withRedis: WithRedis, token: LiveToken, entry: Entry): Prom
   if (bytes > MAX_RESPONSE_BYTES) return;
   await withRedisIfFast(withRedis, async (redis) => {
     if ((await reserveMemory(redis, bytes)).kind === 'full') return;
-    const args = { fence: token.fence, ttlMs: KEEP_MS, maxBytes: MAX_TASK_BYTES, ...entry };
+    const args = {
+      fence: token.fence,
+      ttlMs: KEEP_MS,
+      maxBytes: MAX_TASK_BYTES,
+      at: Date.now(),
+      ...entry,
+    };
     await storeResponseScript.run(redis, keysOf(redis, token), args);
   });
 }
@@ -185,7 +193,13 @@ const CACHE_KEYS = { task: lua.key, cache: lua.key };
 
 const readResponseScript = luaScript(__dirname, 'readResponse', {
   keys: CACHE_KEYS,
-  args: { fence: lua.numeral, isLast: lua.flag, exact: lua.optional(lua.text), similar: lua.text },
+  args: {
+    fence: lua.numeral,
+    isLast: lua.flag,
+    exact: lua.optional(lua.text),
+    similar: lua.text,
+    at: lua.numeral,
+  },
   constants: { TIMED_PREFIX },
   reply: lua.reply<[isStopped: 0 | 1, response: string]>(),
 });
@@ -200,6 +214,7 @@ const storeResponseScript = luaScript(__dirname, 'storeResponse', {
     field: lua.text,
     value: lua.text,
     similar: lua.text,
+    at: lua.numeral,
   },
   constants: { COMPACT_PREFIX, TIMED_PREFIX, TIMED_MS },
 });

@@ -8,8 +8,14 @@ import { lua } from '../redis/scriptTypes';
 /** How long an execution may wait between two calls of a sub-workflow before the count starts again. */
 const TTL_MS = MAX_DELAY_MS + DAY_MS;
 
+const brief = (text: string): string => sha256(text).slice(0, 20);
+
+/** Identifies an execution among all n8n installations. */
+export const executionName = (instance: string, execution: string): string =>
+  `${instance} ${execution}`;
+
 export interface Occurrence {
-  /** The outermost execution. */
+  /** The `executionName` of the outermost execution. */
   readonly execution: string;
   /** What is counted, such as one row at one node. */
   readonly subject: string;
@@ -26,8 +32,12 @@ export function numberOccurrence(
   redis: RedisClient,
   { execution, subject, id }: Occurrence,
 ): Promise<number> {
-  const brief = (text: string) => sha256(text).slice(0, 20);
-  const args = { subject: brief(subject), id: brief(`${subject}\n${id}`), ttlMs: TTL_MS };
+  const args = {
+    subject: brief(subject),
+    id: brief(`${subject}\n${id}`),
+    at: Date.now(),
+    ttlMs: TTL_MS,
+  };
   return numberOccurrenceScript.run(
     redis,
     { counts: redis.keys.occurrences(brief(execution)) },
@@ -35,8 +45,31 @@ export function numberOccurrence(
   );
 }
 
+/**
+ * Makes an execution that continues another count on from where that one was at `untilMs`, by n8n's clock. Counting from
+ * 0 would give a later pass of a loop the numbers of the first, and its tasks would be dropped as duplicates.
+ */
+export async function continueOccurrences(
+  redis: RedisClient,
+  { instance, execution }: { readonly instance: string; readonly execution: string },
+  previous: string,
+  untilMs: number,
+): Promise<void> {
+  const keyOf = (id: string) => redis.keys.occurrences(brief(executionName(instance, id)));
+  const stored = await redis.ask((client) => client.hgetall(keyOf(previous)));
+  const kept = new Map<string, string | number>();
+  for (const [id, value] of Object.entries(stored)) {
+    const [number, at, subject] = value.split(' ');
+    if (!subject || Number(at) > untilMs) continue;
+    kept.set(id, value).set(subject, Math.max(Number(kept.get(subject) ?? 0), Number(number) + 1));
+  }
+  if (kept.size === 0) return;
+  const key = keyOf(execution);
+  await redis.ask((client) => Promise.all([client.hset(key, kept), client.pexpire(key, TTL_MS)]));
+}
+
 const numberOccurrenceScript = luaScript(__dirname, 'numberOccurrence', {
   keys: { counts: lua.key },
-  args: { subject: lua.text, id: lua.text, ttlMs: lua.numeral },
+  args: { subject: lua.text, id: lua.text, at: lua.numeral, ttlMs: lua.numeral },
   reply: Number,
 });

@@ -99,12 +99,24 @@ function maskedHash(data: unknown, mask: (text: string) => string): string {
 const MAX_RUNS = 1000;
 const countsByRun = new Map<string, Map<string, number>>();
 
-function numbered({ queueId, key, fence }: LiveToken, content: string): string {
-  const hash = sha256(content).slice(0, 32);
+function countsOf({ queueId, key, fence }: LiveToken): Map<string, number> {
   const run = `${queueId}\n${key}\n${fence}`;
-  const counts = countsByRun.get(run) ?? new Map<string, number>();
+  return setNewest(countsByRun, run, countsByRun.get(run) ?? new Map<string, number>(), MAX_RUNS);
+}
+
+function numbered(token: LiveToken, content: string): string {
+  const hash = sha256(content).slice(0, 32);
+  const counts = countsOf(token);
   const count = (counts.get(hash) ?? 0) + 1;
   counts.set(hash, count);
-  setNewest(countsByRun, run, counts, MAX_RUNS);
   return `${hash}:${count}`;
+}
+
+/** Makes an attempt that continues at the failed node number its requests after those of the restored nodes. */
+export function continueNumbering(token: LiveToken, usedNames: readonly string[]): void {
+  const counts = countsOf(token);
+  for (const name of usedNames) {
+    const [hash = '', count] = name.split(':').slice(-2);
+    counts.set(hash, Math.max(counts.get(hash) ?? 0, Number(count)));
+  }
 }

@@ -1,3 +1,4 @@
+import type { StartingPoint } from '../domain/startingPoint';
 import type { TaskName, TaskState } from '../domain/task';
 import {
   reportSwarmUsageIn,
@@ -119,6 +120,8 @@ const FIELDS = {
   lastStartedAt: number('last_started'),
   /** When the last n8n execution began. If this is before `lastStartedAt`, the latest attempt has no execution yet. */
   beganAt: number('began'),
+  /** Where the latest attempt started. Unset for a first attempt, and if every attempt starts at the trigger. */
+  start: json<StartingPoint>('start'),
   /**
    * Fencing tokens (space-separated) of attempts that must not mark the task as done even if their execution succeeds,
    * for example because a node reported a failure.

@@ -1,3 +1,4 @@
+import type { StartingPoint } from '../domain/startingPoint';
 import type { Attempt } from '../domain/task';
 import { DOLLAR, type UsageReport } from '../domain/usage';
 import type { TaskRecord } from '../redis/taskRecord';
@@ -31,6 +32,7 @@ export interface TaskAttempt {
   readonly number: number | undefined;
   readonly outcome: AttemptOutcome;
   readonly isBeforeReplay: boolean;
+  readonly start?: StartingPoint | undefined;
   /** When the execution began or, if that is unknown, when the lease was acquired. */
   readonly startedAt?: number | undefined;
   /** When the execution was first suspended, at a Wait node or Run in Parallel. */
@@ -66,6 +68,7 @@ export const ATTEMPT_FIELDS = [
   'firstSeenAt',
   'lastStartedAt',
   'beganAt',
+  'start',
   'canceledAt',
   'endedAt',
   'retryId',
@@ -130,6 +133,7 @@ function currentRuns(record: AttemptsRecord): Run[] {
       suspendedAt: wait && Date.parse(wait.at),
       endedAt,
       execution: record.execution,
+      start: record.start,
       followsCut: sinceLastRun.some(isCut) && lastStartedAt !== undefined,
       ...(state === 'dead_lettered' && {
         reason,
@@ -148,7 +152,7 @@ function endedRuns({ firstSeenAt, entries, followsCut }: Series, isBeforeReplay:
   let next: Partial<Run> = { startedAt: firstSeenAt, followsCut };
   let previous: NumberedEntry | undefined;
   for (const entry of entries) {
-    const { number, node, reason, execution, run } = entry;
+    const { number, node, reason, execution, start, run } = entry;
     const error = entry.error && withStatus(entry.error, entry.status);
     const at = Date.parse(entry.at);
     if (isCut(entry)) next = { followsCut: true };
@@ -166,7 +170,7 @@ function endedRuns({ firstSeenAt, entries, followsCut }: Series, isBeforeReplay:
               startedAt: Math.max(run[0], run[1]) || undefined,
               totals: [run[2], run[3], run[4]],
             }),
-            ...{ number, isBeforeReplay, error, node, reason, execution },
+            ...{ number, isBeforeReplay, error, node, reason, execution, start },
             outcome: isCrash(entry) ? 'crashed' : entry.counts === false ? 'snoozed' : 'failed',
             endedAt: at,
             retryDelayMs: entry.delay_ms,

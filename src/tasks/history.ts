@@ -1,4 +1,5 @@
 import { isoTime } from '../core/time';
+import { describeStart, type StartingPoint } from '../domain/startingPoint';
 import type { Attempt } from '../domain/task';
 import type { GroupReport } from '../groups/get';
 import type { TaskRecord } from '../redis/taskRecord';
@@ -27,6 +28,8 @@ export interface HistoryEvent {
     | 'canceled';
   /** Number of the attempt that began. */
   readonly attempt?: number | undefined;
+  /** Where that attempt started, and why. */
+  readonly start?: StartingPoint & { readonly message: string };
   readonly error?: string | undefined;
   /** ID of the n8n execution, if known. */
   readonly execution?: string | undefined;
@@ -45,13 +48,13 @@ export function readHistory(
   const { state, sentAt, endedAt, reason, error, failedAttempts } = record;
   const { lastStartedAt: last, retryId: retry } = record;
   const series = currentSeries(record);
-  const tried = eventsOf(series, namesWaits);
+  const tried = eventsOf(series, namesWaits, last === undefined ? record.start : undefined);
   if (last !== undefined && !series.entries.some(({ run }) => run?.[0] === last)) {
     // Insert the start event of the last attempt. If a retry is scheduled, the list already ends with that attempt's
     // end event, so insert before it. Sorting by time would be unreliable, because the hosts' clocks differ.
     const end = retry === undefined ? undefined : tried.at(-1);
     const attempt = failedAttempts + (end?.event === 'failed' ? 0 : 1);
-    tried.splice(end ? -1 : tried.length, 0, { at: isoTime(last), event: 'delivered', attempt });
+    tried.splice(end ? -1 : tried.length, 0, delivered(last, attempt, record.start));
   }
   const events: HistoryEvent[] = [];
   if (sentAt) events.push({ at: isoTime(sentAt), event: 'dispatched' });
@@ -64,13 +67,27 @@ export function readHistory(
   return events;
 }
 
-function eventsOf({ firstSeenAt, entries }: Series, namesWaits: boolean): HistoryEvent[] {
+function delivered(
+  at: number,
+  attempt: number | undefined,
+  start: StartingPoint | undefined,
+): HistoryEvent {
+  const event = { at: isoTime(at), event: 'delivered', attempt } as const;
+  return start ? { ...event, start: { ...start, message: describeStart(start) } } : event;
+}
+
+/** @param first the starting point of the first attempt, if no entry describes that attempt */
+function eventsOf(
+  { firstSeenAt, entries }: Series,
+  namesWaits: boolean,
+  first?: StartingPoint,
+): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   const starts = new Set<number>();
   const begin = (at: number | undefined, attempt: number | undefined) => {
     if (!at || starts.has(at)) return;
     starts.add(at);
-    events.push({ at: isoTime(at), event: 'delivered', attempt });
+    events.push(delivered(at, attempt, entries.find(({ run }) => run?.[0] === at)?.start ?? first));
   };
   begin(firstSeenAt, 1);
   for (const entry of entries) {

@@ -1,4 +1,5 @@
 import type { Obstacle } from '../domain/failures';
+import type { StartingPoint } from '../domain/startingPoint';
 import { type Attempt, attemptsOf } from '../domain/task';
 import type { TaskRecord } from '../redis/taskRecord';
 
@@ -24,6 +25,7 @@ export interface HistoryEntry extends Attempt {
   /** The HTTP status of the error. */
   readonly status?: number | undefined;
   readonly obstacle?: Obstacle | undefined;
+  readonly start?: StartingPoint | undefined;
   readonly run?: RunMark | undefined;
   /**
    * The number of failed attempts before this entry. Set only on the last history entry before a dead-letter replay.

@@ -16,6 +16,8 @@ export interface FollowedExecution {
    * that it does not own.
    */
   readonly own: readonly boolean[];
+  /** The owned tasks that have had an attempt before. */
+  readonly retried: readonly LiveToken[];
   /**
    * Records the end of the execution. Never rejects. If Redis is unavailable:
    *
@@ -50,7 +52,10 @@ export async function followExecution(
   const { execution, leaseMs, taskTimeoutMs } = options;
   const late = () => new Error('Redis did not respond in time');
   const beginning = withRedis((redis) => beginExecution(redis, tokens, execution, leaseMs));
-  const own = await withTimeout(REDIS_WAIT_MS, beginning, late).catch(() => tokens.map(() => true));
+  const claims = await withTimeout(REDIS_WAIT_MS, beginning, late).catch(() =>
+    tokens.map(guessClaim),
+  );
+  const own = claims.map((claim) => claim !== 'lost');
   const kept = tokens.filter((_token, at) => own[at]);
   const renew = () =>
     withRedis((redis) => Promise.all(kept.map((token) => extend(redis, token, leaseMs))));
@@ -83,6 +88,7 @@ export async function followExecution(
   ).unref();
   return {
     own,
+    retried: tokens.filter((_token, at) => claims[at] === 'retry'),
     async ended(end) {
       clearTimeout(timeout);
       // Record the end even if the timeout has already fired, because a late success still completes the task.
@@ -91,20 +97,27 @@ export async function followExecution(
   };
 }
 
-/** @returns one flag per delivery: true if this execution still owns the delivery's task */
+/** Whether an execution still owns a task, and if so, whether this is its first attempt. In the order of the replies. */
+const CLAIMS = ['lost', 'first', 'retry'] as const;
+type Claim = (typeof CLAIMS)[number];
+
+/** The fencing token of a first attempt is the time at which the task was first seen, in microseconds. */
+const guessClaim = ({ fence, since = Infinity }: LiveToken): Claim =>
+  fence / 1000 >= since + 1 ? 'retry' : 'first';
+
 async function beginExecution(
   redis: RedisClient,
   tokens: readonly LiveToken[],
   execution: string,
   leaseMs: number,
-): Promise<boolean[]> {
-  const own = new Map<LiveToken, boolean>();
+): Promise<Claim[]> {
+  const claims = new Map<LiveToken, Claim>();
   await batchWithFallback(tokens, async (some) => {
     const args = { leaseMs, execution, tokens: some };
     const replies = await beginExecutionScript.run(redis, keysOf(redis, some), args);
-    some.forEach((token, at) => own.set(token, replies[at] === 1));
+    some.forEach((token, at) => claims.set(token, CLAIMS[replies[at] ?? 1]));
   });
-  return tokens.map((token) => own.get(token) ?? true);
+  return tokens.map((token) => claims.get(token) ?? 'first');
 }
 
 /**
@@ -174,7 +187,7 @@ export const beginExecutionScript = luaScript(__dirname, 'beginExecution', {
     execution: lua.text,
     tokens: lua.list({ fence: lua.numeral, fingerprint: lua.text }),
   },
-  reply: lua.reply<(0 | 1)[]>(),
+  reply: lua.reply<(0 | 1 | 2)[]>(),
   each: true,
 });
 

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
 import { type PaidCall, withoutGrants } from '../../../src/internal';
-import { planOf } from '../../executions/meteringPlan';
+import { METERING_PLAN, planOf } from '../../executions/meteringPlan';
 import { isLimiter, isModel } from '../../executions/unmetered/paidNodes';
 import { flowContextOf } from '../../internals/executionRecord';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
@@ -22,6 +22,10 @@ export interface BookedRequest {
 
 const MAX_REQUESTS = 10_000;
 
+interface Holder {
+  agentSwarmRequests?: BookedRequest[];
+}
+
 type Context = Pick<IExecuteFunctions, 'getNode' | 'getMode'>;
 
 /**
@@ -29,9 +33,15 @@ type Context = Pick<IExecuteFunctions, 'getNode' | 'getMode'>;
  * with the trigger's metering settings, so that sub-workflows share it.
  */
 export function bookedRequests(context: object): BookedRequest[] {
-  const holder: { agentSwarmRequests?: BookedRequest[] } =
-    (planOf(context) as object | undefined) ?? flowContextOf(context) ?? {};
+  const holder: Holder = (planOf(context) as object | undefined) ?? flowContextOf(context) ?? {};
   return (holder.agentSwarmRequests ??= []);
+}
+
+/** Takes over the requests of the execution that this one continues, so that a report still replaces their cost. */
+export function inheritRequests(context: object, flow: Readonly<Record<string, unknown>>): void {
+  // Without a plan, the list is restored with the flow context.
+  const { agentSwarmRequests } = (flow[METERING_PLAN] ?? {}) as Holder;
+  if (agentSwarmRequests) bookedRequests(context).push(...agentSwarmRequests);
 }
 
 export function rememberRequest(context: Context, call: PaidCall | undefined): void {

@@ -16,8 +16,11 @@ local function cached_response(name)
   local fence, attempts, response = string.match(redis.call('HGET', KEY.cache, name) or '', '^(%d+) (%d+) ?(.*)$')
   local counts = fence and fence ~= ARG.fence and (not ARG.isLast or attempts == task.attempts)
   if not counts then return nil end
+  -- Requests are numbered in memory, so after a wait another process can ask for a number that this attempt has had.
+  if string.match(redis.call('HGET', KEY.cache, 'used:' .. name) or '', '^%d+') == ARG.fence then return nil end
+  local stamp = table.concat({ARG.fence, ARG.at, ARG.exact, ARG.similar}, ' ')
   -- Use `pcall`, because a full Redis rejects this write, and the response is still worth returning.
-  redis.pcall('HSET', KEY.cache, 'reused:' .. name, 1)
+  redis.pcall('HSET', KEY.cache, 'reused:' .. name, 1, 'used:' .. name, stamp)
   return response
 end
 local exact = cached_response(ARG.exact)

@@ -26,6 +26,7 @@ if ARG.kind == 'turn' then
 else
   local is_compact = string.sub(value, 1, 1) == COMPACT_PREFIX
   value = ARG.fence .. ' ' .. (task.attempts or '0') .. (is_compact and '' or ' ') .. value
+  redis.call('HSET', KEY.cache, 'used:' .. ARG.field, table.concat({ARG.fence, ARG.at, ARG.field, ARG.similar}, ' '))
 end
 redis.call('HSET', KEY.cache, ARG.field, value, 'bytes', bytes)
 if ARG.similar ~= '' then redis.call('HSET', KEY.cache, ARG.similar, ARG.field) end

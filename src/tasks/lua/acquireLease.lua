@@ -153,7 +153,7 @@ local function acquire(key, delivery, is_new)
   end
   local function run_again(crashed)
     redis.call('HSET', key, 'last_started', now)
-    redis.call('HDEL', key, 'execution')
+    redis.call('HDEL', key, 'execution', 'start')
     local new_fence = take()
     if delivery.lines ~= '' then
       -- A running attempt blocks its conversation's next task. Release the previous attempt's block here, because its
@@ -218,7 +218,7 @@ local function acquire(key, delivery, is_new)
       -- The task's retry or timeout message is overdue. Assume that it was lost, and count the loss as a crash. For a
       -- retry, clear the previous attempt's execution ID, so that the task's history does not show that execution as
       -- crashed.
-      if state == 'retrying' then redis.call('HDEL', key, 'execution') end
+      if state == 'retrying' then redis.call('HDEL', key, 'execution', 'start') end
       return take_over(true)
     end
     if is_own then return {'superseded', int(retry_at - now_ms), state} end

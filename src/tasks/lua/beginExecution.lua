@@ -3,7 +3,7 @@
 -- KEY.tasks: all with the same hash tag
 -- ARG.tokens: for each task its fencing token and the first digits of its fingerprint
 -- Reply: for each task 1 if the execution may run it (even if Redis has lost its record), or 0 if the task has ended or
--- another run has taken it over
+-- another run has taken it over. 2 is like 1, for a task that has had an attempt before.
 -- include redis/fields
 -- include redis/fingerprint
 -- include redis/lease
@@ -19,7 +19,7 @@ for i, key in ipairs(KEY.tasks) do
     redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms))
     redis.call('HDEL', key, 'idle', 'released')
     record_heartbeat(key, ARG.leaseMs)
-    replies[i] = 1
+    replies[i] = redis.call('HEXISTS', key, 'history') + redis.call('HEXISTS', key, 'earlier') > 0 and 2 or 1
   else
     -- The execution skips this task, so its eventual success must not mark the task as done.
     mark_not_done(key, task, token.fence)

@@ -191,8 +191,8 @@ test('an outage caused by HTTP 401 errors ends soon after the provider recovers,
 
 test('bad tasks are dead-lettered without an outage, even if their trigger restarts after the good tasks', async () => {
   const host = () =>
-    new TestHost(({ task_id: id }) =>
-      id.startsWith('bad') ? failure({ httpStatus: 500 }) : { kind: 'succeeded' },
+    new TestHost(([item]) =>
+      item?.task_id.startsWith('bad') ? failure({ httpStatus: 500 }) : { kind: 'succeeded' },
     );
   const first = await world.consume({ retry: { baseMs: 86_400_000, capMs: 86_400_000 } }, host());
   const countOf = ({ happened }: RunningConsumer, kind: string) =>

@@ -3,6 +3,7 @@ import type { FC } from 'hono/jsx';
 import { compact, duration } from '../../../core/format';
 import { currentTime } from '../../../core/time';
 import { formatCost } from '../../../costs/format';
+import { describeStart } from '../../../domain/startingPoint';
 import type { AttemptOutcome, TaskAttempt } from '../../../tasks/attempts';
 import { AttemptsTimeline } from '../swarms/attemptsTimeline';
 import { Card, Empty } from '../ui/cards';
@@ -37,7 +38,7 @@ function durationOf({ outcome, startedAt, endedAt }: TaskAttempt): string {
   return duration(startedAt && end && end - startedAt);
 }
 
-const Failure: FC<TaskAttempt> = ({ error, node, retryDelayMs, isBeforeReplay }) => {
+const Failure: FC<TaskAttempt> = ({ error, node, retryDelayMs, isBeforeReplay, start }) => {
   const notes = [
     node,
     retryDelayMs && `retry delay ${duration(retryDelayMs)}`,
@@ -47,6 +48,7 @@ const Failure: FC<TaskAttempt> = ({ error, node, retryDelayMs, isBeforeReplay })
     <>
       {error ?? '–'}
       <small>{notes.filter(Boolean).join(' · ')}</small>
+      {start && <small>This attempt {describeStart(start)}.</small>}
     </>
   );
 };

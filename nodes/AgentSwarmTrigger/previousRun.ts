@@ -1,0 +1,66 @@
+import type { INode } from 'n8n-workflow';
+
+import type { PreviousRun } from '../../src/internal';
+import { liveTokensIn } from '../executions/deliveryFinder';
+import { digestsIn } from '../executions/runDigests';
+import { kindOf, nodesAfter, targetsOf } from '../executions/unmetered/paidNodes';
+import { type Checkpoint, rewind, rewindToSource } from '../internals/checkpoint';
+import { callerIn, type ExecutionRecord } from '../internals/executionRecord';
+import { isDetachedCall } from '../internals/lastOutput';
+import { flowIn, pendingNodes, runsIn, type WorkflowGraph } from '../internals/nodeRuns';
+
+/** Rewinds the record of a task's previous execution in place, and returns what `chooseStartingPoint` asks about it. */
+export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGraph): PreviousRun {
+  const identity = {
+    tasks: liveTokensIn(callerIn('', record).startItems()),
+    ...digestsIn(flowIn(record)),
+  };
+  const failed = rewind(record, workflow.nodes);
+  if (!failed || onlyQuotesErrors(failed.node)) return identity;
+  // The failed request has used up its reservation, so the retry needs another.
+  const checkpoint = rewindToSource(
+    failed,
+    workflow.nodes,
+    ({ name, parameters }) =>
+      parameters.operation === 'waitForCapacity' && targetsOf(workflow, name, true).length === 1,
+  );
+  const restored = workflow.nodes.filter(({ name }) => runsIn(record, name).length > 0);
+  return {
+    ...identity,
+    failed: {
+      name: checkpoint.node.name,
+      startedAt: checkpoint.startedAt,
+      // A sub-workflow that nobody waits for interrupts whichever node of its caller happens to run.
+      isInterrupted: checkpoint.isInterrupted && !restored.some(isDetachedCall),
+      hasStaleUrl: restored.some(mentions(READS_EXECUTION)) && waitsForOldUrl(checkpoint, workflow),
+    },
+  };
+}
+
+const mentions =
+  (pattern: RegExp) =>
+  ({ parameters }: INode): boolean =>
+    pattern.test(JSON.stringify(parameters));
+
+const LOCAL_KINDS = ['stopAndError', 'set', 'if', 'switch', 'filter'];
+const CODE_KINDS = ['code', 'function', 'functionItem', 'aiTransform'];
+
+/** Whether a node calls no service. Its error then comes from its input, and would recur with the restored input. */
+const onlyQuotesErrors = (node: INode): boolean =>
+  LOCAL_KINDS.includes(kindOf(node)) ||
+  (CODE_KINDS.includes(kindOf(node)) && !mentions(/await /)(node));
+
+const READS_EXECUTION = /[$_]execution\b|resumeWebhookUrl/;
+const READS_URL = /[$_](?:execution\.resume|resumeWebhookUrl)/;
+
+/** Whether a Wait node that needs a request can be reached without passing a node that reads the new resume URL. */
+function waitsForOldUrl({ record, node }: Checkpoint, workflow: WorkflowGraph): boolean {
+  const renewing = workflow.nodes.filter(mentions(READS_URL)).map(({ name }) => name);
+  const ahead = nodesAfter(workflow, [node.name, ...pendingNodes(record).next], renewing);
+  return workflow.nodes.some(
+    (one) =>
+      ahead.has(one.name) &&
+      kindOf(one) === 'wait' &&
+      ['webhook', 'form'].includes(one.parameters.resume as string),
+  );
+}
