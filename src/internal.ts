@@ -207,6 +207,7 @@ export {
   nameRequest,
   type RequestContent,
 } from './metering/requestNames';
+export { SavedTurns, type Turn } from './metering/savedTurns';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
 export { describeAssumedPrice } from './metering/unpricedModels';

@@ -18,6 +18,7 @@ import {
 } from '../../src/internal';
 import { storeDigests } from '../executions/runDigests';
 import { obeyStop } from '../executions/stopWatch';
+import { saveTurnsOnce } from '../executions/turnsOnce';
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
@@ -93,6 +94,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   if (continues)
     await Promise.all(retried.map((token) => continueAttempt(context, withSettings, token)));
   await watchPaidNodes(context, redis, held);
+  saveTurnsOnce(context, withSettings, tokensOf(held));
   obeyStop(context, () => Promise.resolve(withSettings));
   return held;
 }

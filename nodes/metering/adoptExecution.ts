@@ -1,9 +1,11 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { BUDGET_EXHAUSTED, messageOf, withRedisOf } from '../../src/internal';
+import { liveTokenOf } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { failExecution, registerCaller } from '../executions/failExecution';
 import type { MeteringPlan } from '../executions/meteringPlan';
+import { saveTurnsOnce } from '../executions/turnsOnce';
 import { watchPaidNodes } from '../executions/unmetered/watch';
 import { contextOfNode } from '../internals/lifecycle';
 import { endWithError, takeOwnNodes } from '../internals/workflowNodes';
@@ -47,6 +49,8 @@ export async function adoptExecution(context: IExecuteFunctions, origin: Origin)
     registerCaller(context);
     followResumed(context, () => Promise.resolve(withRedisOf(meter.redis)));
     startMetering(trigger, meter);
+    const tasks = plan.tasks.flatMap(({ delivery }) => liveTokenOf(delivery) ?? []);
+    saveTurnsOnce(context, withRedisOf(meter.redis), tasks);
     await watchPaidNodes(trigger, meter.redis);
   } catch (error) {
     const shown = nodeErrorOf(node, error);

@@ -178,6 +178,8 @@ const FIELDS = {
   // Fields for the task's LLM requests and their costs.
   /** Key of the hash with the task's cached responses, while it has any. */
   responseCacheKey: text('answers'),
+  /** For the ID of each turn that the task has saved in a chat memory: `<fencing token> <time>`. See `savedTurns.ts`. */
+  savedTurns: json<Record<string, string>>('turns'),
   /** No further LLM request may start, because a user stopped the task or a new chat message interrupted it. */
   isStopped: flag('stop'),
   /** The task's execution issued the Cancel, so the stop of its parent does not reach it either. */
