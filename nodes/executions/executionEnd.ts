@@ -21,6 +21,7 @@ import {
   isTest,
 } from '../internals/execution';
 import { CANCELLATION, wordingsOf } from '../internals/n8nTexts';
+import { errorsWith } from '../internals/nodeRuns';
 
 /**
  * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced
@@ -45,7 +46,7 @@ import { CANCELLATION, wordingsOf } from '../internals/n8nTexts';
 export function endOf(run: IRun | undefined): RunEnd {
   // n8n resolves with undefined if it could not even save the failed execution.
   if (!run) return endBy('n8n ended the execution without a result');
-  const { error, runData, lastNodeExecuted } = run.data.resultData;
+  const { error, lastNodeExecuted } = run.data.resultData;
   switch (run.status) {
     case 'success':
       return { kind: 'succeeded' };
@@ -61,13 +62,8 @@ export function endOf(run: IRun | undefined): RunEnd {
         error?.message?.endsWith(end),
       );
       if (isUnreadable && lastNodeExecuted === undefined) return { kind: 'succeeded' };
-      // Also collect the errors of individual nodes. In n8n's regular mode, the node that failed first, such as a chat
-      // model, keeps details that the execution's final error lacks.
-      const originals = Object.values(runData)
-        .flat()
-        .flatMap((task) => (task.error && task.error.message === error?.message ? task.error : []));
       // Some errors do not name their node, for example those of the Code node.
-      return endBy(error, [...originals, { node: lastNodeExecuted }]);
+      return endBy(error, [...errorsWith(run.data, error?.message), { node: lastNodeExecuted }]);
     }
   }
 }

@@ -9,6 +9,7 @@ import {
   type RunError,
   stringIn,
   truncate,
+  urlIn,
   waitInFields,
   waitInHeaders,
   waitInText,
@@ -201,10 +202,8 @@ function readHost(layers: readonly Fields[], texts: readonly string[]): string |
     options,
     config,
   ]);
-  const hostOf = (request: unknown) => {
-    const url = stringIn(fieldsOf(request)?.uri ?? fieldsOf(request)?.url) ?? '';
-    return URL.canParse(url) ? new URL(url).host : undefined;
-  };
+  const hostOf = (request: unknown) =>
+    urlIn(stringIn(fieldsOf(request)?.uri ?? fieldsOf(request)?.url) ?? '')?.host;
   return firstIn(requests, hostOf) ?? firstIn(texts, (text) => HOST_IN_TEXT.exec(text)?.[1]);
 }
 

@@ -5,6 +5,8 @@ import {
   claimsWithin,
   creatorOf,
   type FailedOutput,
+  firstIn,
+  stringIn,
   type TaskOutput,
 } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
@@ -12,7 +14,7 @@ import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../internals/executionRecord';
 import { lastOutputs } from '../internals/lastOutput';
 import { keptOf, readRunError } from './runError';
-import { setWarning } from '../internals/nodeRuns';
+import { errorsWith, setWarning } from '../internals/nodeRuns';
 
 /**
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
@@ -63,7 +65,8 @@ function readOutputs(
     const token = liveTokenOf(own);
     if (!token) continue;
     if (failure) {
-      const error = readRunError({ node: failure.node }, failure.error);
+      const originals = errorsWith(record, firstIn(failure.error, stringIn));
+      const error = readRunError({ node: failure.node }, [...failure.error, ...originals]);
       outputs.set(token.key, { kind: 'failed', error: keptOf(error, execution) });
       continue;
     }

@@ -48,7 +48,7 @@ export const N8N_TEXTS = {
 
   /** What AI Agent 1 and 2 return as their output at Max Iterations. */
   agentStopped: {
-    from: ['@langchain/classic', 'langchain'],
+    from: ['@langchain/classic', '@n8n/n8n-nodes-langchain/node_modules/@langchain/classic'],
     wordings: ['Agent stopped due to max iterations.'],
   },
 
@@ -74,6 +74,16 @@ export const N8N_TEXTS = {
   404: ofWorkflow('The resource you are requesting could not be found'),
   405: ofWorkflow('Method not allowed - please check you are using the right HTTP method'),
   429: ofWorkflow('The service is receiving too many requests from you'),
+  500: {
+    from: ['n8n-workflow'],
+    wordings: [
+      'The service was not able to process your request',
+      'The service failed to process your request',
+    ],
+  },
+  502: ofWorkflow('Bad gateway - the service failed to handle your request'),
+  503: ofWorkflow('Service unavailable - try again later'),
+  504: ofWorkflow('Gateway timed out - perhaps try again later?'),
 
   // These fit the patterns for any server's errors in `src/domain` and `runError.ts`, as the test also checks.
   offline: ofWorkflow('perhaps it is offline'),
@@ -98,6 +108,6 @@ export const isCancellation = (error: unknown): boolean =>
 
 /** Returns the HTTP status for which n8n has substituted this message. Items on an error output have nothing else. */
 export function statusOfMessage(message: string): number | undefined {
-  const statuses = [400, 401, 402, 403, 404, 405, 429] as const;
+  const statuses = [400, 401, 402, 403, 404, 405, 429, 500, 502, 503, 504] as const;
   return statuses.find((status) => wordingsOf(status).some((text) => message.startsWith(text)));
 }

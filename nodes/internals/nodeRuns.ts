@@ -63,6 +63,18 @@ export const flowIn = (record: IRunExecutionData): Readonly<Record<string, unkno
 export const runsIn = (record: IRunExecutionData, node: string): (ITaskData | undefined)[] =>
   record.resultData.runData[node] ?? [];
 
+/**
+ * Returns the errors of all runs that failed with this message. The node that failed first, such as a chat model, keeps
+ * details that the error of its agent or execution lacks.
+ */
+export const errorsWith = (
+  { resultData }: IRunExecutionData,
+  message: string | undefined,
+): unknown[] =>
+  Object.values(resultData.runData)
+    .flat()
+    .flatMap((run) => (run?.error && run.error.message === message ? run.error : []));
+
 /** Returns false for a run in progress, and for the placeholder run of a tool call that an agent has only requested. */
 export const hasEnded = (run: ITaskData | undefined): run is ITaskData =>
   run?.executionStatus !== undefined && run.executionStatus !== 'running';

@@ -28,6 +28,8 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
     if (task.state === 'unknown') return;
     // The record may already belong to a newer task with the same key, whose execution has not started yet.
     if (Date.parse(task.first_seen ?? '') > (token.since ?? Infinity)) return;
+    // The same goes for a retry, which follows a successful execution that has failed its task.
+    if (task.execution === undefined && task.history.some(({ due_at }) => due_at)) return;
     if (task.execution === undefined) misses += 1;
     if (task.execution !== undefined || misses === MAX_MISSES) state = 'decided';
     // n8n does not seem to call the trigger's `execute`, so report the problem. Skip the report if n8n's lifecycle

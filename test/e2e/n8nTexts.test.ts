@@ -57,7 +57,17 @@ test('a text or module that n8n lacks is reported, unless only a later n8n has i
 });
 
 describe('the patterns for any server', () => {
-  const OFFLINE = ['offline', 'serverOffline', 'timedOut', 'unknownHost'] as const;
+  const OFFLINE = [
+    'offline',
+    'serverOffline',
+    'timedOut',
+    'unknownHost',
+    'databaseRefused',
+    500,
+    502,
+    503,
+    504,
+  ] as const;
 
   test.each(OFFLINE.flatMap(wordingsOf))('take "%s" for an unavailable server', (message) => {
     expect(isServerUnavailable(readRunError(message))).toBe(true);

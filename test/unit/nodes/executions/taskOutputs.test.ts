@@ -58,7 +58,7 @@ function recordOf(keys: readonly string[], runs: readonly Run[]): IRunExecutionD
 const resultsOf = (keys: readonly string[], ...runs: Run[]) =>
   [...(taskOutputsOf('1', recordOf(keys, runs))?.values() ?? [])].map((output) => {
     if (output.kind === 'json') return JSON.parse(output.json) as unknown;
-    return output.kind === 'none' ? 'none' : output.reason;
+    return output.kind === 'omitted' ? output.reason : output.kind;
   });
 
 const [ONE, TWO] = [{ n: 1 }, { n: 2 }];
