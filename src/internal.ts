@@ -151,7 +151,12 @@ export {
   type TaskName,
   type TaskTenant,
 } from './domain/task';
-export { describeStart, type PreviousRun, type RunIdentity } from './domain/startingPoint';
+export {
+  describeStart,
+  type FailedNode,
+  type PreviousRun,
+  type RunIdentity,
+} from './domain/startingPoint';
 export { titleOf } from './domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';

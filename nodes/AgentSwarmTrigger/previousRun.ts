@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import type { PreviousRun } from '../../src/internal';
+import type { FailedNode, PreviousRun } from '../../src/internal';
 import { liveTokensIn } from '../executions/deliveryFinder';
 import { digestsIn } from '../executions/runDigests';
 import { kindOf, nodesAfter, targetsOf } from '../executions/unmetered/paidNodes';
@@ -32,7 +32,7 @@ export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGra
       startedAt: checkpoint.startedAt,
       // A sub-workflow that nobody waits for interrupts whichever node of its caller happens to run.
       isInterrupted: checkpoint.isInterrupted && !restored.some(isDetachedCall),
-      hasStaleUrl: restored.some(mentions(READS_EXECUTION)) && waitsForOldUrl(checkpoint, workflow),
+      outdatedBy: outdatedBy(restored, checkpoint, workflow),
     },
   };
 }
@@ -42,7 +42,8 @@ const mentions =
   ({ parameters }: INode): boolean =>
     pattern.test(JSON.stringify(parameters));
 
-const LOCAL_KINDS = ['stopAndError', 'set', 'if', 'switch', 'filter'];
+const BRANCH_KINDS = ['if', 'switch', 'filter'];
+const LOCAL_KINDS = ['stopAndError', 'set', ...BRANCH_KINDS];
 const CODE_KINDS = ['code', 'function', 'functionItem', 'aiTransform'];
 
 /** Whether a node calls no service. Its error then comes from its input, and would recur with the restored input. */
@@ -50,8 +51,21 @@ const onlyQuotesErrors = (node: INode): boolean =>
   LOCAL_KINDS.includes(kindOf(node)) ||
   (CODE_KINDS.includes(kindOf(node)) && !mentions(/await /)(node));
 
+const READS_ATTEMPT = /swarm\W{1,4}(?:last_)?attempt\b/;
 const READS_EXECUTION = /[$_]execution\b|resumeWebhookUrl/;
 const READS_URL = /[$_](?:execution\.resume|resumeWebhookUrl)/;
+
+function outdatedBy(
+  restored: readonly INode[],
+  checkpoint: Checkpoint,
+  workflow: WorkflowGraph,
+): FailedNode['outdatedBy'] {
+  // Such a workflow may use another provider in its last attempt, and would never get there.
+  const branches = restored.filter((node) => BRANCH_KINDS.includes(kindOf(node)));
+  if (branches.some(mentions(READS_ATTEMPT))) return 'attempt_branch';
+  const mayHaveSentUrl = restored.some(mentions(READS_EXECUTION));
+  return mayHaveSentUrl && waitsForOldUrl(checkpoint, workflow) ? 'resume_url' : undefined;
+}
 
 /** Whether a Wait node that needs a request can be reached without passing a node that reads the new resume URL. */
 function waitsForOldUrl({ record, node }: Checkpoint, workflow: WorkflowGraph): boolean {

@@ -1,6 +1,7 @@
 import type { IExecuteFunctions, INodeExecutionData, NodeOperationError } from 'n8n-workflow';
 
 import { formatNames, shorten, titleOf, UNHANDLED_FAILURES } from '../../src/internal';
+import { fatalErrorOf } from '../executions/failExecution';
 import { failAtEnd, takeReminder } from '../internals/lateFailure';
 import { nodeError } from '../shared/errors';
 import { hintOnce } from '../shared/hints';
@@ -40,7 +41,8 @@ export function failIfUnhandled(
   failed: readonly INodeExecutionData[],
   isPrivate: boolean,
 ): void {
-  if (failed.length === 0) return;
+  // An interrupted execution fails anyway, and the attempt that continues it must not inherit this failure.
+  if (failed.length === 0 || fatalErrorOf(context)) return;
   const { name: node } = context.getNode();
   const first = failed.slice(0, MAX_NAMED).map((item) => failureOf(item, isPrivate));
   const run = String(context.getWorkflowDataProxy(0).$runIndex);

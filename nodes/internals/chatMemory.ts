@@ -106,15 +106,17 @@ export function withRules(memory: ChatMemory, rules: MemoryRules): ChatMemory {
         !hidden.some(({ start, messages }) => at >= start && at < start + messages.length);
       const getMessages = async () => (await history.getMessages()).filter(isShown);
       // Load again instead of filtering the result, so that older turns move back into the memory's window.
-      return await loadMemoryVariables.call(
-        viewOf(memory, { chatHistory: viewOf(history, { getMessages }) }),
-        values,
-      );
+      const view = viewOf(memory, { chatHistory: viewOf(history, { getMessages }) });
+      return await loadMemoryVariables.call(view, values).catch(() => loaded);
     },
   });
 }
 
+/** Binds the target's methods to the target, because its private fields cannot be read through a proxy. */
 const viewOf = <T extends object>(target: T, own: Partial<T>): T =>
   new Proxy(target, {
-    get: (_target, name) => Reflect.get(Object.hasOwn(own, name) ? own : target, name) as unknown,
+    get(_target, name): unknown {
+      const value: unknown = Reflect.get(Object.hasOwn(own, name) ? own : target, name);
+      return typeof value === 'function' && name !== 'constructor' ? value.bind(target) : value;
+    },
   });

@@ -39,10 +39,13 @@ export function rewind(record: IRunExecutionData, nodes: readonly INode[]): Chec
     return isOnlyLastRun ? repeatLastRun(record, failed, 0) : undefined;
   }
   const [entry] = record.executionData?.nodeExecutionStack ?? [];
-  const run = entry && runData[entry.node.name]?.at(entry.runIndex ?? -1);
+  if (!entry || entry.node.name !== lastNodeExecuted) return undefined;
+  // n8n 2.0 appends the failed run of a tool, instead of storing it at the entry's index.
+  const run = [entry.runIndex ?? -1, -1]
+    .map((at) => runData[entry.node.name]?.at(at))
+    .find((one) => one?.error?.message === error.message);
   // A failed run has an output if On Error let the execution continue.
-  if (!run || entry.node.name !== lastNodeExecuted || run.data?.main) return undefined;
-  return run.error?.message === error.message ? undo(record, entry, run) : undefined;
+  return run?.error && !run.data?.main ? undo(record, entry, run) : undefined;
 }
 
 /** Rewinds further, to the node that gave the failed node its input, if `isNeeded` accepts that node. */
@@ -93,17 +96,18 @@ function undo(record: IRunExecutionData, entry: IExecuteData, run: ITaskData): C
   const { runData } = record.resultData;
   const { node } = entry;
   const { startTime, executionIndex, source, inputOverride, metadata = {} } = run;
-  // An agent reserves a run for each tool call, and looks for the result at that index.
-  const reserved = node.rewireOutputLogTo
-    ? [{ startTime: 0, executionTime: 0, executionIndex: 0, source, inputOverride }]
-    : [];
   const own = runData[node.name] ?? [];
+  // An agent reserves a run for each tool call, and looks for the result at that index.
+  const reserved =
+    node.rewireOutputLogTo && own.indexOf(run) === entry.runIndex
+      ? [{ startTime: 0, executionTime: 0, executionIndex: 0, source, inputOverride }]
+      : [];
   own.splice(own.indexOf(run), 1, ...reserved);
   const isEarlier = (one: ITaskData | undefined) =>
     one && (one.startTime < startTime || one.executionIndex < executionIndex);
   for (const [name, runs] of Object.entries(runData)) {
     runs.length = runs.findLastIndex(isEarlier) + 1;
-    if (runs.length === 0) delete runData[name];
+    if (runs.length === 0) Reflect.deleteProperty(runData, name);
   }
   const wasSuspended = metadata.resumeError !== undefined;
   const isInterrupted = wasSuspended || INTERRUPTED in metadata;

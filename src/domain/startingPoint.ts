@@ -31,6 +31,7 @@ const REASONS = {
   other_version: 'another version of the workflow was published',
   no_failed_node: 'the previous execution did not end at the node whose request failed',
   resume_url: 'an earlier node may have sent the resume URL of the previous execution',
+  attempt_branch: 'an earlier node chooses its branch by the attempt',
 } as const;
 
 export type StartReason = keyof typeof REASONS;
@@ -74,8 +75,8 @@ export interface FailedNode {
   readonly startedAt: number;
   /** Whether a budget or a missing slot can have caused its failure. */
   readonly isInterrupted: boolean;
-  /** Whether a Wait node ahead depends on a URL that only resumes the previous execution. */
-  readonly hasStaleUrl: boolean;
+  /** Why the output of the earlier nodes holds only for the previous attempt, if so. */
+  readonly outdatedBy?: 'resume_url' | 'attempt_branch' | undefined;
 }
 
 /** @param earlier the attempts since the task was sent or replayed, oldest first */
@@ -101,7 +102,7 @@ export function chooseStartingPoint(
   if (record.content !== current.content) return atTrigger('other_content');
   const { failed } = record;
   if (!failed || (obstacle === 'held' && !failed.isInterrupted)) return atTrigger('no_failed_node');
-  if (failed.hasStaleUrl) return atTrigger('resume_url');
+  if (failed.outdatedBy) return atTrigger(failed.outdatedBy);
   return { from: 'failed_node', reason: obstacle, node: failed.name, execution };
 }
 

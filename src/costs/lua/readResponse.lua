@@ -17,7 +17,9 @@ local function cached_response(name)
   local counts = fence and fence ~= ARG.fence and (not ARG.isLast or attempts == task.attempts)
   if not counts then return nil end
   -- Requests are numbered in memory, so after a wait another process can ask for a number that this attempt has had.
-  if string.match(redis.call('HGET', KEY.cache, 'used:' .. name) or '', '^%d+') == ARG.fence then return nil end
+  -- A run that has lost its lease must not replace the note of a later attempt either.
+  local user = string.match(redis.call('HGET', KEY.cache, 'used:' .. name) or '0', '^%d+')
+  if tonumber(user) >= tonumber(ARG.fence) then return nil end
   local stamp = table.concat({ARG.fence, ARG.at, ARG.exact, ARG.similar}, ' ')
   -- Use `pcall`, because a full Redis rejects this write, and the response is still worth returning.
   redis.pcall('HSET', KEY.cache, 'reused:' .. name, 1, 'used:' .. name, stamp)

@@ -11,7 +11,7 @@
 local replies = {}
 for i, key in ipairs(KEY.tasks) do
   local token = ARG.tokens[i]
-  local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done')
+  local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier')
   if not task.state then
     replies[i] = 1
   elseif task.state == 'running' and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
@@ -19,7 +19,7 @@ for i, key in ipairs(KEY.tasks) do
     redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms))
     redis.call('HDEL', key, 'idle', 'released')
     record_heartbeat(key, ARG.leaseMs)
-    replies[i] = redis.call('HEXISTS', key, 'history') + redis.call('HEXISTS', key, 'earlier') > 0 and 2 or 1
+    replies[i] = (task.history or task.earlier) and 2 or 1
   else
     -- The execution skips this task, so its eventual success must not mark the task as done.
     mark_not_done(key, task, token.fence)
