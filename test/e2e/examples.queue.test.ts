@@ -198,16 +198,13 @@ describe('approval.json', () => {
     expect(await world.failureIn('drafts')).toMatchObject({ message: 'rejected by the approver' });
   });
 
-  test('dead-letters an approved draft that cannot be sent, without requesting approval again', async () => {
-    world.answerWith('send-d3', () => 503);
+  test('retries a failed send without asking for approval again', async () => {
+    world.answerWith('send-d3', (count) => (count === 1 ? 503 : 200));
     await draft('d3');
     const { yes } = await questionAbout('d3');
     expect(await open(yes)).toBe(200);
-    expect(await world.failureIn('drafts')).toMatchObject({
-      reason: 'dead_lettered_by_workflow',
-      message: expect.stringMatching(/^approved, but not sent: .*503/),
-    });
-    expect(bodiesOf('send-d3')).toHaveLength(3);
+    expect(await world.resultOf(':task:d3')).toEqual({ sent: 'Draft of d3' });
+    expect(bodiesOf('send-d3')).toHaveLength(2);
     expect(bodiesOf('ask-d3')).toHaveLength(1);
   });
 });
