@@ -17,6 +17,7 @@ const BENCHES = [
   'stop',
   'cancel',
   'budget',
+  'list',
   'page',
   'steps',
 ];
@@ -24,7 +25,7 @@ const ENGINE = ['bench', 'engine', '--messages', '20000', '--rounds', '9'];
 const CHAOS = ['chaos', '--tasks', '390', '--short'];
 
 /**
- * The npm script and arguments behind each file in docs/figures. The measurements run sequentially for about 70 minutes,
+ * The npm script and arguments behind each file in docs/figures. The measurements run sequentially for about 100 minutes,
  * and need an otherwise idle machine.
  */
 const COMMANDS = {

@@ -135,6 +135,14 @@ export interface Results {
     misses: string[];
   };
   steps: Record<'current' | 'release', Figures<'steps' | 'nodes'>>;
+  list: Record<
+    'ours' | 'loop' | 'agent_batches',
+    Figures<'rows_done' | 'seconds' | 'mails_repeated' | 'paid_vs_needed'>
+  > & {
+    settings: Figures<'rows' | 'outage' | 'rpm' | 'latency' | 'parallel'>;
+    ours: Figures<'running_at_restart' | 'mails_repeated_otherwise'>;
+    misses: string[];
+  };
   budget: {
     settings: Figures<'tasks' | 'covered' | 'prefetch'>;
     held: Figures<'limit_usd' | 'spent_usd'>;

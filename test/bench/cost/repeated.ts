@@ -18,7 +18,7 @@ export async function repeated(
   const queue = 'repeated';
   const text = '=task_id: {{ $json.task_id }}. Add two and two, and then two.';
   const nodes = [
-    node.trigger(queue, { prefetch: 40 }),
+    node.trigger(queue, { prefetch: 40, retryFrom: 'trigger' }),
     agentRoot(undefined, { text }),
     calculator(),
     node.limitedModel('', { reuseAnswers }),

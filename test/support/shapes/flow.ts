@@ -87,6 +87,18 @@ export class Flow {
     return from;
   }
 
+  /** Continues the main path at an output of an earlier node, and returns the new node's name. */
+  branch(from: string, output: number, part: Part): string {
+    this.last = this.add(part);
+    this.connect({ from, output, to: this.last });
+    return this.last;
+  }
+
+  /** Adds a connection, by default from the end of the main path. */
+  connect(link: Omit<Link, 'from'> & Partial<Link>): void {
+    this.links.push({ from: this.last ?? '', ...link });
+  }
+
   /** Builds and publishes a sub-workflow, and returns its ID. */
   async subWorkflow(build: (flow: Flow) => unknown): Promise<string> {
     const flow = new Flow(this.stage, 'Add two and two.');

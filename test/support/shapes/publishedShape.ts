@@ -109,6 +109,7 @@ export async function publishShape(
     // and the retry must use the cache.
     initialBackoffSeconds: 0.2,
     maxAttempts: 3,
+    retryFrom: 'trigger',
     budget: { maxCostPerTask: '={{ $json.data.budget }}' },
     prices: { models: models.prices },
     ...parameters,
@@ -161,11 +162,11 @@ export function readTask({ redis }: SwarmWorld, queue: string, key: string): Pro
 }
 
 /** Waits until the task is done or dead-lettered, resuming its execution whenever it is suspended. */
-async function endOfTask(
+export async function endOfTask(
   world: SwarmWorld,
   queue: string,
   key: string,
-  whileWaiting: TaskOptions['whileWaiting'],
+  whileWaiting?: TaskOptions['whileWaiting'],
 ): Promise<void> {
   const resumed = new Set<string>();
   const hasEnded = async () => {
