@@ -20,7 +20,7 @@ import { trixie, trixieNotice } from './setup/trixie.mjs';
 const OLDEST_N8N = '2.0.0';
 const NEWEST_N8N = '2.41.1';
 const SMOKE =
-  'test/e2e/(chains|trigger|outcomes|rateLimitedChatModel|metering|credential)\\.single\\.test\\.ts$';
+  'test/e2e/(chains|trigger|outcomes|rateLimitedChatModel|metering|credential|retries|retryFromTrigger)\\.single\\.test\\.ts$';
 const IN_IMAGE = 'test/e2e/image\\.queue\\.test\\.ts$';
 const TEXTS = 'test/e2e/n8nTexts\\.test\\.ts$';
 

@@ -159,7 +159,7 @@ describe('in regular mode with a concurrency limit of 4', () => {
       ),
     );
     expect(countsOf('held-burst')).toEqual(Array(8).fill(1));
-    expect(Math.max(...countsOf('start'))).toBe(2);
+    expect(countsOf('start')).toEqual([1, 1, 1, 1]);
   });
 
   test('two swarms that each need all slots for their three waiting levels both finish', async () => {
@@ -227,9 +227,10 @@ describe('with two workers of concurrency 1', () => {
         );
         await steps.agents(children);
         const result = expect.stringContaining(`read ask-${children}`) as unknown;
-        expect(await ended(queue, 2)).toMatchObject([
-          { state: 'done', result },
-          { state: 'done', result },
+        const tasks = await ended(queue, 2);
+        expect(tasks).toMatchObject(Array(2).fill({ state: 'done', result }));
+        expect(tasks.flatMap(({ start }) => start ?? [])).toEqual([
+          expect.stringContaining('"node":"Ask"'),
         ]);
       } finally {
         await provider.stop();

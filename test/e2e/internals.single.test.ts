@@ -7,6 +7,7 @@ import { closeIdleRedisClients } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
 import { runCli } from '../support/cli';
 import { launchBrowser } from '../support/editor';
+import { freePort } from '../support/freePort';
 import type { N8nHost } from '../support/n8n';
 import type { CredentialReference } from '../support/n8nRecords';
 import { atVersion } from '../support/nodeParameters';
@@ -316,4 +317,18 @@ describe("n8n's Engine 2.0", () => {
       expect(world.witness.counts().get(task)).toBe(1);
     }
   });
+});
+
+test('if n8n lacks the internal API execution_state, a retry starts at the trigger and says why', async () => {
+  const store = node().http('Store', `http://127.0.0.1:${await freePort()}`);
+  const nodes = [
+    node().trigger('stateless', { maxAttempts: 2 }),
+    node().effect('stateless'),
+    store,
+  ];
+  await publish(world.n8n, draft('without execution_state', nodes, inTurn(...namesOf(nodes))));
+  await world.plain.publish('stateless', { task_id: 'a', intent: 'ask' });
+  expect((await tasks.inState('stateless', 'dead_lettered')).start).toContain('missing_internal');
+  expect(world.witness.bodies('stateless')).toHaveLength(2);
+  await reported('Every retry starts at the trigger');
 });

@@ -40,8 +40,9 @@ const PACKAGE = 'n8n-nodes-agent-swarm';
 
 let world: AgentWorld;
 beforeAll(async () => {
+  // HTTP 409 is no service error, so the retry starts at the trigger in every version.
   const answer = (key: string, count: number) =>
-    key.startsWith('fails-once') && count === 1 ? 500 : 200;
+    key.startsWith('fails-once') && count === 1 ? 409 : 200;
   world = await startAgentWorld('single', {}, { answer });
 });
 afterAll(() => world?.stop());

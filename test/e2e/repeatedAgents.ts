@@ -45,7 +45,13 @@ export function testRepeatedAgents(mode: 'single' | 'queue'): void {
     const { node, n8n } = world;
     const model = node.limitedModel(queue);
     const effect = node.effect(queue, '={{ JSON.stringify($json) }}');
-    const nodes = [node.trigger(queue, SOON), root, model, ...more, effect];
+    const nodes = [
+      node.trigger(queue, { ...SOON, retryFrom: 'trigger' }),
+      root,
+      model,
+      ...more,
+      effect,
+    ];
     const all = [...inTurn('Trigger', 'Root', 'Effect'), ...MODEL_LINKS, ...links];
     return await publish(n8n, draft(queue, [...nodes, openAiModel(world, queue)], all));
   }

@@ -111,7 +111,11 @@ test.each(['dispatch', 'fanOut'])(
   "%s in a retried task's sub-workflow sends each equal row once, with the task's tenant",
   async (operation) => {
     const calls = await perRow(operation, 'data.rows', node.task('Send', operation, { queue }));
-    await line(operation, [node.trigger(operation), ...calls, node.effect(`${operation}-once`)]);
+    await line(operation, [
+      node.trigger(operation, { retryFrom: 'trigger' }),
+      ...calls,
+      node.effect(`${operation}-once`),
+    ]);
     await send(operation, 'a', { tenant: 'acme', data: rowsOf(operation) });
     expect(await reaches(operation, 'a', 'done')).toMatchObject({ failed_attempts: 1 });
     await drained();

@@ -57,7 +57,11 @@ interface Workflow {
 async function runTask(queue: string, workflow: Workflow) {
   const { path, others = [], links = [], model, openAi = world.openAi } = workflow;
   const { node, n8n } = world;
-  const trigger = node.trigger(queue, { initialBackoffSeconds: 0.05, maxSnoozes: 3 });
+  const trigger = node.trigger(queue, {
+    initialBackoffSeconds: 0.05,
+    maxSnoozes: 3,
+    retryFrom: 'trigger',
+  });
   const models = [node.limitedModel(queue), openAiModel({ ...world, openAi }, queue, 1.3, model)];
   const all = [...inTurn('Trigger', ...path.map(({ name }) => name)), ...MODEL_LINKS, ...links];
   await publish(n8n, draft(queue, [trigger, ...path, ...others, ...models], all));

@@ -104,7 +104,7 @@ export function testWholeTask(mode: SharedMode): void {
       expect([provider.calls.length, runs(`${queue}-start`)]).toEqual([2, 3]);
       await editAndPublish(world, workflowId, owner, { budget: { maxCostPerDay: 5 } });
       for (const key of keys) await reaches(queue, key, 'done');
-      expect([provider.calls.length, runs(`${queue}-start`)]).toEqual([5, 6]);
+      expect([provider.calls.length, runs(`${queue}-start`)]).toEqual([5, 5]);
     },
   );
 

@@ -39,7 +39,7 @@ function startGate() {
     gate.hurry();
     const { signal } = new AbortController();
     const task = { key, arrivedAt: performance.now() } as Task;
-    const verdict = await gate.enter({ task, signal } as unknown as Ticket);
+    const verdict = await gate.enter({ task, signal, arrival: {} } as unknown as Ticket);
     if (verdict.kind === 'pass') verdict.permit?.ran?.({ kind: 'ended', end });
     await written();
   };

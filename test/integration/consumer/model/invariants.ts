@@ -81,6 +81,8 @@ export class Invariants {
   /** The message IDs of done or cancelled tasks, excluding IDs that Redis has since lost. */
   readonly endedMessages = new Set<string>();
 
+  /** How many tasks have begun under each Redis key. */
+  readonly tasksBegun = new Map<string, number>();
   /** Redis keys of all tasks that a script was called for. */
   readonly taskKeys = new Set<string>();
 
@@ -115,6 +117,7 @@ export class Invariants {
         this.violations.push(`${invariant}: ${JSON.stringify(transition)}`);
       }
       this.taskKeys.add(key);
+      if (beginsTask(transition)) this.tasksBegun.set(key, (this.tasksBegun.get(key) ?? 0) + 1);
       this.remember(key, change.after);
       const { state, fingerprint = '' } = change.before;
       if (state === 'dead_lettered' && fingerprint !== change.after.fingerprint) {
@@ -199,7 +202,10 @@ function brokenInvariants(transition: Transition): string[] {
   const { script, before, after, now, fence, settles, fingerprint } = transition;
   // A task that is cancelled before delivery has no content fingerprint until its first message arrives. Adding the
   // fingerprint at that point does not count as a change.
-  const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before }, after);
+  // Nor does it count if a run that has lost its lease rules out its own success.
+  const barred = script === reportOutcomeScript.name &&
+    after.not_done?.endsWith(` ${fence}`) && { not_done: after.not_done };
+  const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before, ...barred }, after);
   const acquires = script === acquireLeaseScript.name;
   /** Whether the transition reuses an existing key for a new task. */
   const isNewTask = before.state !== undefined && beginsTask(transition);

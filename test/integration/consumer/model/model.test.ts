@@ -5,9 +5,10 @@ import { reportOutcome, type NodeOutcome } from '../../../../src/tasks/reportOut
 import { SEED } from '../../../support/seed';
 import { cancelEvents, CancelSimulation } from './cancellations';
 import { complete, findFaults, makeAllCalls } from './completion';
+import { continuingEvents, ContinuingSimulation } from './continuations';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
-import { CONTROLS } from './operator';
+import { CONTROLS, UNAVAILABLE } from './operator';
 import { makeRepeatable } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 import { settled } from './simulatedProcess';
@@ -64,6 +65,11 @@ async function expectEachTaskToEnd(
 test.each([
   ['each task ends exactly once', Simulation, events],
   ['Cancel applies to all earlier sends and to no later one', CancelSimulation, cancelEvents],
+  [
+    'an attempt continues only its own task, and reuses no response twice',
+    ContinuingSimulation,
+    continuingEvents,
+  ],
 ])(
   `%s under random events and faults (${RUNS} cases, seed ${SEED})`,
   async (_rule, Model, events) => {
@@ -90,6 +96,43 @@ test.each([
     );
   },
 );
+
+test('the attempt after a service error keeps the finished passes, and reuses the response of the failed pass', async () => {
+  const simulation = new ContinuingSimulation(real);
+  await expectEachTaskToEnd(
+    async () => {
+      for (const process of [0, 1]) {
+        await simulation.take(process, 9);
+        const own = await simulation.begin(simulation.run());
+        for (const finishes of [true, true, false])
+          if (own) await simulation.runPass(own, finishes);
+        await simulation.end(UNAVAILABLE, 9);
+        await simulation.pass(simulation.broker.nextDue() ?? 0);
+      }
+      expect(simulation.executions.get(simulation.run())?.passes).toEqual(
+        [1, 2, 3, 4].map((n) => `response ${n}`),
+      );
+    },
+    undefined,
+    simulation,
+  );
+});
+
+test('an execution whose last node outputs only its error after the task timeout does not finish the task', async () => {
+  const simulation = new ContinuingSimulation(real);
+  await expectEachTaskToEnd(
+    async () => {
+      await simulation.take(0, 1);
+      await jest.advanceTimersByTimeAsync(26 * 60_000);
+      await makeAllCalls(simulation);
+      await simulation.endWithLastError(simulation.run());
+      await makeAllCalls(simulation);
+      expect(await simulation.hashOf('a')).toMatchObject({ state: 'retrying' });
+    },
+    undefined,
+    simulation,
+  );
+});
 
 /** Regression tests for bugs that the random cases found. */
 describe('a task ends exactly once when', () => {

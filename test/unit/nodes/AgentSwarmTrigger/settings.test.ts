@@ -60,7 +60,14 @@ const options = collections
 
 test("the form's defaults match the engine's, even when options are added at their default values", () => {
   const topology = { ...DEFAULTS.topology, queue: 'work' };
-  expect(read()).toEqual({ ...DEFAULTS, topology, batchesPerTenant: false, runsResends: false });
+  const retry = { ...DEFAULTS.retry, skipsFutile: false };
+  expect(read()).toEqual({
+    ...DEFAULTS,
+    topology,
+    retry,
+    batchesPerTenant: false,
+    runsResends: false,
+  });
   for (const { group, name, default: given } of options) {
     expect(read({ [group]: { [name]: given } as IDataObject })).toEqual(read());
   }
@@ -73,6 +80,8 @@ test("the form's defaults match the engine's, even when options are added at the
 test('no two options have the same name, because they are read by name alone', () => {
   const names = flattenFields(propertiesOf(consumerOptions))
     .filter(({ type }) => type !== 'fixedCollection')
+    // A field with a new default has a twin for the older versions.
+    .filter(({ displayOptions }) => !displayOptions?.show?.['@version']?.includes(3))
     .map(({ name }) => name);
   expect(new Set(names).size).toBe(names.length);
 });
@@ -163,7 +172,8 @@ test.each([
   expect(newest).not.toEqual(read());
   // Compare with `toMatchObject`, because version 3 adds a keyword to Data Schema.
   for (const settings of earlier) {
-    expect(newest).toMatchObject({ ...settings, batchesPerTenant: true, runsResends: true });
+    const retry = { ...settings.retry, skipsFutile: true };
+    expect(newest).toMatchObject({ ...settings, retry, batchesPerTenant: true, runsResends: true });
   }
 });
 
@@ -360,4 +370,10 @@ test.each([
   expect(readConsumerSettings(form({ queue: 'work' }, version))).toMatchObject({
     batchesPerTenant,
   });
+});
+
+test('an unknown value of Retry From is refused with its choices', () => {
+  const node = { typeVersion: 4, parameters: triggerParameters({ retryFrom: 'last' }) };
+  const context = { ...form({ queue: 'work' }, 4), getNode: () => node as never };
+  expect(() => readConsumerSettings(context)).toThrow('Retry From is not one of its choices');
 });

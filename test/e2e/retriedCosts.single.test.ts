@@ -1,0 +1,3 @@
+import { testRetriedCosts } from './retriedCostsInBothModes';
+
+testRetriedCosts('single');
