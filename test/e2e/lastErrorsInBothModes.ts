@@ -181,7 +181,8 @@ export function testLastErrors({ world, node, worker, run }: ReturnType<typeof r
     },
   );
 
-  test.concurrent.each([{ onError: 'stopWorkflow' } as const, CONTINUES])(
+  // Not concurrent, because its stack traces would push the remedies above out of the kept log lines.
+  test.each([{ onError: 'stopWorkflow' } as const, CONTINUES])(
     'dead links at different hosts use up their attempts, with $onError',
     async (setting) => {
       const url = `=http://127.0.0.1:{{ ${TASK}.task_id }}/`;
