@@ -68,6 +68,8 @@ export class ContinuingSimulation extends Simulation {
    */
   async begin(run: SimulatedRun, isMisled = false): Promise<Execution | undefined> {
     if (this.executions.has(run)) return this.executions.get(run);
+    // Another event has already taken this execution past its trigger.
+    if (run.inPlace || run.completed) return undefined;
     const { token } = run;
     const id = `${token.fence}-${token.key}`;
     const tasks = [this.redis.keys.task(this.queueId, token.key)];
