@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto';
+
 import { DAY_MS } from '../core/time';
 import type { TaskName, LiveToken } from '../domain/task';
 import { type RedisClient, type WithRedis, withRedisIfFast } from '../redis/client';
@@ -14,7 +16,7 @@ import { lua } from '../redis/scriptTypes';
  * | an `exact` key (see `CallNames`) | `<fence> <failed attempts> <response>`. A compact response omits the second space |
  * | a `similar` key | the `exact` key under which the response is stored |
  * | `until:<exact key>` | until when a `similar` key with `TIMED_PREFIX` finds the response, as Unix time in ms |
- * | `reused:<exact key>` | `1` if the current attempt has reused the response |
+ * | `reused:<exact key>` | the process in which the current attempt has reused the response, if any |
  * | `used:<exact key>` | `<fence> <time> <exact key> <similar key>` of the request that last stored or reused the response. The time is by n8n's clock: see `recordStart.lua` |
  * | `failed_in` | the node in which the previous attempt failed: see `evictRejected.lua` |
  * | `turn:<key>` | JSON records of the requests that produced a chat memory turn, each followed by a comma |
@@ -41,6 +43,9 @@ export const COMPACT_PREFIX = '#';
  */
 export const TIMED_PREFIX = 'timed:';
 const TIMED_MS = 5 * 60_000;
+
+/** Identifies this process, within which the same cache key of an attempt always means the same request. */
+const PROCESS = randomUUID().slice(0, 8);
 
 /** The two cache keys of an LLM request, scoped to its task. */
 export interface CallNames {
@@ -74,6 +79,7 @@ export async function readAnswer(
     isLast: token.isLast ?? false,
     exact: names?.exact,
     similar: names?.similar ?? '',
+    process: PROCESS,
     at: Date.now(),
   };
   const reply = await withRedisIfFast(withRedis, (redis) =>
@@ -198,6 +204,7 @@ const readResponseScript = luaScript(__dirname, 'readResponse', {
     isLast: lua.flag,
     exact: lua.optional(lua.text),
     similar: lua.text,
+    process: lua.text,
     at: lua.numeral,
   },
   constants: { TIMED_PREFIX },

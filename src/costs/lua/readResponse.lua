@@ -19,10 +19,11 @@ local function cached_response(name)
   -- Requests are numbered in memory, so after a wait another process can ask for a number that this attempt has had.
   -- A run that has lost its lease must not replace the note of a later attempt either.
   local user = string.match(redis.call('HGET', KEY.cache, 'used:' .. name) or '0', '^%d+')
-  if tonumber(user) >= tonumber(ARG.fence) then return nil end
+  local is_repeat = user == ARG.fence and redis.call('HGET', KEY.cache, 'reused:' .. name) == ARG.process
+  if tonumber(user) >= tonumber(ARG.fence) and not is_repeat then return nil end
   local stamp = table.concat({ARG.fence, ARG.at, ARG.exact, ARG.similar}, ' ')
   -- Use `pcall`, because a full Redis rejects this write, and the response is still worth returning.
-  redis.pcall('HSET', KEY.cache, 'reused:' .. name, 1, 'used:' .. name, stamp)
+  redis.pcall('HSET', KEY.cache, 'reused:' .. name, ARG.process, 'used:' .. name, stamp)
   return response
 end
 local exact = cached_response(ARG.exact)

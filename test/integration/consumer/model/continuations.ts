@@ -89,6 +89,15 @@ export class ContinuingSimulation extends Simulation {
     return own;
   }
 
+  /** Moves an execution to a process that has not numbered its requests, as a Wait node can. */
+  async changeProcess(own: Execution): Promise<void> {
+    own.count = 0;
+    const { client, keys } = this.redis;
+    const cache = keys.answers(this.queueId, own.run.token.key);
+    for (const field of await client.hkeys(cache))
+      if (field.startsWith('reused:')) await client.hset(cache, field, 'another');
+  }
+
   /** Sends the request of one pass. Unless the pass `finishes`, it is the node that fails. */
   async runPass(own: Execution, finishes: boolean): Promise<void> {
     const { token } = own.run;
@@ -151,7 +160,7 @@ const work = event(
     const run = simulation.run(back, simulation.liveRuns);
     const own = await simulation.begin(run, isMisled);
     if (!own) return;
-    if (changesProcess) own.count = 0;
+    if (changesProcess) await simulation.changeProcess(own);
     for (let pass = 0; pass < passes; pass += 1) await simulation.runPass(own, true);
     if (end === 'goes on') return;
     await simulation.runPass(own, false);
