@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 
 import { mask } from '../../core/mask';
 import type { UsageReport } from '../../domain/usage';
+import type { Obstacle } from '../../domain/failures';
 import type { Delivery } from '../../domain/message';
 import { HEADER, MAX_FAILURE_BYTES } from '../../domain/names';
 import { currentTime } from '../../core/time';
@@ -91,11 +92,11 @@ export function attemptEntry(
     execution,
     node,
     httpStatus,
-    obstacle,
-  }: Pick<RunError & HistoryEntry, 'message' | 'execution' | 'node' | 'httpStatus' | 'obstacle'>,
+  }: Pick<RunError, 'message' | 'execution' | 'node' | 'httpStatus'>,
   delayMs: number,
   counts: boolean,
   now = currentTime(),
+  obstacle?: Obstacle,
 ): string {
   const at = new Date(now).toISOString();
   const entry: HistoryEntry = {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import type { Callbacks } from '../../callbacks/callbacks';
+import { currentTime } from '../../core/time';
 import { obstacleOf } from '../../domain/failures';
 import { parseMembership } from '../../domain/groups';
 import { deadLetterIdOf } from '../../messages/encode';
@@ -324,7 +325,7 @@ export class Settlement {
           attempt: attemptInfo.attempt + (counts ? 1 : 0),
           snoozes: snoozesAnew ? 0 : attemptInfo.snoozes + (counts || isFree ? 0 : 1),
         };
-        const entry = attemptEntry({ ...error, obstacle }, delayMs, counts);
+        const entry = attemptEntry(error, delayMs, counts, currentTime(), obstacle);
         const result = { kind: 'retried', retry, counts } as const;
         const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
         const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;
