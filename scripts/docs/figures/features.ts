@@ -122,7 +122,7 @@ export function listJob({ settings, ours, loop, agent_batches, misses }: Results
         row('Loop Over Items with Retry On Fail', loop),
         row(`The same with agent batches of ${settings.parallel}`, agent_batches),
       ),
-      `The built-in set-ups are tuned by hand. A Wait node retries the store beyond the limit of Retry On Fail, batches are paced to the rate limit, and after the kill the job is started again at once for the open rows. Agent Swarm has its default retries and no help. ${ours.running_at_restart} of its tasks were running at the kill, and ${ours.mails_repeated_otherwise} mails were repeated for other tasks.`,
+      `The built-in set-ups are tuned by hand. A Wait node retries the store beyond the limit of Retry On Fail, batches are paced to the rate limit, and after the kill the job is started again at once for the open rows. Agent Swarm has its default retries and no help. It repeated ${ours.mails_repeated_otherwise} mails for tasks that were not running at the kill.`,
       ...missedTargets(misses),
     ],
   };

@@ -140,7 +140,7 @@ export interface Results {
     Figures<'rows_done' | 'seconds' | 'mails_repeated' | 'paid_vs_needed'>
   > & {
     settings: Figures<'rows' | 'outage' | 'rpm' | 'latency' | 'parallel'>;
-    ours: Figures<'running_at_restart' | 'mails_repeated_otherwise'>;
+    ours: Figures<'mails_repeated_otherwise'>;
     misses: string[];
   };
   budget: {
