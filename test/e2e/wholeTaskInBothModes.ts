@@ -96,7 +96,12 @@ export function testWholeTask(mode: SharedMode): void {
           made.append(node.effect(`${queue}-start`)),
           chain(made, { isLimited: owner !== 'Trigger', budget }),
         ],
-        { prefetch: 1, maxAttempts: 1, ...(owner === 'Trigger' && { budget }) },
+        {
+          prefetch: 1,
+          maxAttempts: 1,
+          retryFrom: 'failed_node',
+          ...(owner === 'Trigger' && { budget }),
+        },
       );
       const keys = ['a', 'b', 'c', 'd', 'e'];
       for (const key of keys) await send(queue, key, { data: { text: key, budget: null } });
