@@ -60,7 +60,7 @@ function outdatedBy(
   checkpoint: Checkpoint,
   workflow: WorkflowGraph,
 ): FailedNode['outdatedBy'] {
-  // Such a workflow may use another provider in its last attempt, and would never get there.
+  // A restored If node keeps its old choice, so a branch for later attempts, such as a fallback, would never run.
   const branches = restored.filter((node) => BRANCH_KINDS.includes(kindOf(node)));
   if (branches.some(mentions(READS_ATTEMPT))) return 'attempt_branch';
   const mayHaveSentUrl = restored.some(mentions(READS_EXECUTION));

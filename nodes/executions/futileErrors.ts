@@ -11,7 +11,7 @@ import { kindOf, nodesAfter, targetsOf } from './unmetered/paidNodes';
 interface Place {
   /** Whether the node receives the trigger's item. */
   readonly isFirst: boolean;
-  /** Whether a node of one of these kinds leads to it. */
+  /** Whether the node comes after a node of one of these kinds. */
   follows(...kinds: string[]): boolean;
 }
 
@@ -67,7 +67,7 @@ const FUTILE_ERRORS: readonly FutileError[] = [
 
 /** Returns what to change in the workflow, if no retry can fix the error with this message. */
 export function remedyFor(message: string): string | undefined {
-  // That error only quotes the error of a child.
+  // An error of Run in Parallel can quote a child's error, whose remedy does not apply to the parent.
   if (message.includes(UNHANDLED_FAILURES)) return undefined;
   return FUTILE_ERRORS.find(({ texts }) =>
     texts.flatMap(wordingsOf).some((text) => message.includes(text)),

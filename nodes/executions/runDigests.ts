@@ -11,7 +11,7 @@ const DIGESTS = 'agentSwarmDigests';
 
 type Digests = Pick<RunIdentity, 'workflow' | 'content'>;
 
-/** Call it in the trigger. */
+/** Stores the digests in the flow context. Call this in the trigger, whose input item is the task. */
 export function storeDigests(context: IExecuteFunctions): void {
   const { nodes, connections } = graphOf(context);
   const workflow = [

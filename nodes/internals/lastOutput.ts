@@ -22,7 +22,7 @@ interface Plan {
   readonly trigger: string;
   /** Node outputs whose items must not become a task's result, as pairs of node name and output index. */
   readonly ignored: readonly (readonly [node: string, output: number])[];
-  /** Set if a task fails when its last node has output nothing but its own errors. */
+  /** The nodes that can output their own errors. Unset in versions in which such output does not fail the task. */
   readonly lenient?: readonly LenientNode[] | undefined;
 }
 
