@@ -4,7 +4,8 @@ import { perObject } from '../../src/internal';
 import { markInterrupted } from '../internals/checkpoint';
 import { afterExecution, executionKey, failBeforeNextNode } from '../internals/execution';
 import { callersOf, flowContextOf } from '../internals/executionRecord';
-import { replaceNodeTypes, withExecute } from '../internals/nodeTypes';
+import { replaceNodeTypes } from '../internals/nodeTypes';
+import { withExecute } from '../internals/withExecute';
 import { endWithError } from '../internals/workflowNodes';
 import { digestsIn } from './runDigests';
 

@@ -1,14 +1,9 @@
-import type {
-  IExecuteFunctions,
-  INode,
-  INodeType,
-  INodeTypes,
-  IRunExecutionData,
-} from 'n8n-workflow';
+import type { IExecuteFunctions, INode, INodeTypes, IRunExecutionData } from 'n8n-workflow';
 
 import { undeclared } from './context';
 import { n8nVersion } from './environment';
 import { n8nModule } from './services';
+import { withExecute } from './withExecute';
 
 /*
  * Subscribes to the start of every execution, as n8n's own modules do with `@OnLifecycleEvent`. Every n8n process loads
@@ -112,29 +107,17 @@ function subscribe(subscription: Subscription): void {
 
 function beforeFirstNode(workflow: RunningWorkflow, prepare: Prepare): void {
   const registry = workflow.nodeTypes;
-  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) => {
-    const type = registry.getByNameAndVersion(name, version);
-    if (!type?.execute) return type;
-    async function execute(this: unknown, ...given: unknown[]): Promise<unknown> {
-      // Node types that extend n8n's `Node` class, such as Wait, receive their context as an argument.
-      const isMethod = this === first;
+  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) =>
+    withExecute(registry.getByNameAndVersion(name, version), async (context, run) => {
       workflow.nodeTypes = registry;
-      await prepare((isMethod ? given[0] : this) as IExecuteFunctions).catch((error: unknown) => {
+      await prepare(context).catch((error: unknown) => {
         // Retry On Fail must not run the node unprepared.
         workflow.nodeTypes = guarded;
         throw error;
       });
       // Look the type up again, because `prepare` may have replaced the node types.
-      const prepared = workflow.nodeTypes.getByNameAndVersion(name, version);
-      return await Reflect.apply(
-        prepared.execute as typeof execute,
-        isMethod ? prepared : this,
-        given,
-      );
-    }
-    const first = Object.create(type, { execute: { value: execute } }) as INodeType;
-    return first;
-  };
+      return await run(workflow.nodeTypes.getByNameAndVersion(name, version));
+    });
   const guarded = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   workflow.nodeTypes = guarded;
 }

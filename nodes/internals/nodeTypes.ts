@@ -1,4 +1,4 @@
-import type { IExecuteFunctions, INodeType, INodeTypes } from 'n8n-workflow';
+import type { INodeType, INodeTypes } from 'n8n-workflow';
 
 import { memoize } from '../../src/internal';
 import { undeclared } from './context';
@@ -24,20 +24,4 @@ export function replaceNodeTypes(
   const getByNameAndVersion = (name: string, version?: number) => versionsOf(name)(version);
   const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   return Reflect.set(workflow, 'nodeTypes', value);
-}
-
-/** Returns a view of a node type whose `execute` method runs inside `around`. */
-export function withExecute(
-  type: INodeType,
-  around: (context: IExecuteFunctions, run: () => Promise<unknown>) => Promise<unknown>,
-): INodeType {
-  if (!type.execute) return type;
-  function execute(this: object, ...given: unknown[]): Promise<unknown> {
-    // Node types that extend n8n's `Node` class, such as Wait, receive their context as an argument.
-    const isMethod = !('getNode' in this);
-    return around((isMethod ? given[0] : this) as IExecuteFunctions, () =>
-      Reflect.apply(type.execute as typeof execute, isMethod ? type : this, given),
-    );
-  }
-  return Object.create(type, { execute: { value: execute, writable: true } }) as INodeType;
 }

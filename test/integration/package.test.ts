@@ -136,9 +136,14 @@ describe('the package', () => {
     expect(loaded.filter((file) => !file.startsWith('dist/credentials/')).sort()).toEqual(
       [
         'executions/meteringPlan',
-        ...['context', 'environment', 'executionRecord', 'lifecycle', 'services'].map(
-          (name) => `internals/${name}`,
-        ),
+        ...[
+          'context',
+          'environment',
+          'executionRecord',
+          'lifecycle',
+          'services',
+          'withExecute',
+        ].map((name) => `internals/${name}`),
         'metering/callerMeters',
         'metering/everyExecution',
       ].map((name) => `dist/nodes/${name}.js`),
