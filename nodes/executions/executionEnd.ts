@@ -2,6 +2,7 @@ import type { IExecuteFunctions, IRun } from 'n8n-workflow';
 
 import {
   type ExecutionEnd,
+  perObject,
   reportExecutionEnd,
   reportExecutionEndWithRetry,
   type RunEnd,
@@ -139,9 +140,10 @@ export function onExecutionEnd(
   if (!key || !canFollowExecution(context) || followed.has(key)) return;
   followed.add(key);
   const execution = context.getExecutionId();
+  const outputsOf = perObject((record: IRun['data']) => taskOutputsOf(execution, record));
   const readEnd = (run: IRun): ExecutionEnd => {
     const end = endOf(run);
-    const outputs = end.kind === 'succeeded' && taskOutputsOf(execution, run.data);
+    const outputs = end.kind === 'succeeded' && outputsOf(run.data);
     if (outputs) return { ...end, outputs };
     if (!('error' in end)) return end;
     // n8n may report a timeout as a manual cancellation, so detect timeouts from the clock. In regular mode, time spent
@@ -151,7 +153,7 @@ export function onExecutionEnd(
     if (end.kind === 'stopped' && isTimeout) return timedOut(execution);
     return { ...end, error: keptOf(end.error, execution) };
   };
-  beforeSavingSuccess(context, ({ data }) => warnOfLastErrors(data));
+  beforeSavingSuccess(context, ({ data }) => warnOfLastErrors(data, outputsOf(data)));
   afterExecution(context, async (run) => {
     await prepareEnd(key, run);
     await ended(readEnd(run)).catch(() => undefined);

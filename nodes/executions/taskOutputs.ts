@@ -4,6 +4,7 @@ import {
   checkDepth,
   claimsWithin,
   creatorOf,
+  type ExecutionEnd,
   type FailedOutput,
   firstIn,
   stringIn,
@@ -22,10 +23,7 @@ import { errorsWith, setWarning } from '../internals/nodeRuns';
  *
  * @returns undefined unless the trigger `storesOutputAsResult`, or if the execution record cannot be read
  */
-export function taskOutputsOf(
-  execution: string,
-  record: ExecutionRecord,
-): ReadonlyMap<string, TaskOutput | FailedOutput> | undefined {
+export function taskOutputsOf(execution: string, record: ExecutionRecord): ExecutionEnd['outputs'] {
   try {
     return readOutputs(execution, record);
   } catch {
@@ -36,14 +34,14 @@ export function taskOutputsOf(
 }
 
 /** Explains at its last node why an execution that n8n shows as successful has not finished its task. */
-export function warnOfLastErrors(record: ExecutionRecord): void {
-  for (const { failure } of lastOutputs(record) ?? []) {
-    if (!failure) continue;
+export function warnOfLastErrors(record: ExecutionRecord, outputs: ExecutionEnd['outputs']): void {
+  for (const output of outputs?.values() ?? []) {
+    if (output.kind !== 'failed' || !output.error.node) continue;
     const remedy =
       'To accept the error, connect another node after this one, or put Task: Complete before it.';
     setWarning(
       record,
-      failure.node.name,
+      output.error.node,
       'An attempt fails if its last node outputs only errors. ',
       remedy,
     );
