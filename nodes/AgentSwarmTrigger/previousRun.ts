@@ -3,7 +3,7 @@ import type { INode } from 'n8n-workflow';
 import type { FailedNode, PreviousRun } from '../../src/internal';
 import { liveTokensIn } from '../executions/deliveryFinder';
 import { digestsIn } from '../executions/runDigests';
-import { kindOf, nodesAfter, targetsOf } from '../executions/unmetered/paidNodes';
+import { kindOf, nodesAfter, targetsOf, waitsForRequest } from '../executions/workflowGraph';
 import { type Checkpoint, rewind, rewindToSource } from '../internals/checkpoint';
 import { callerIn, type ExecutionRecord } from '../internals/executionRecord';
 import { isDetachedCall } from '../internals/lastOutput';
@@ -71,10 +71,5 @@ function outdatedBy(
 function waitsForOldUrl({ record, node }: Checkpoint, workflow: WorkflowGraph): boolean {
   const renewing = workflow.nodes.filter(mentions(READS_URL)).map(({ name }) => name);
   const ahead = nodesAfter(workflow, [node.name, ...pendingNodes(record).next], renewing);
-  return workflow.nodes.some(
-    (one) =>
-      ahead.has(one.name) &&
-      kindOf(one) === 'wait' &&
-      ['webhook', 'form'].includes(one.parameters.resume as string),
-  );
+  return workflow.nodes.some((one) => ahead.has(one.name) && waitsForRequest(one));
 }

@@ -1,5 +1,6 @@
 import { getChildNodes, type IDataObject, type INode } from 'n8n-workflow';
 
+import { waitsForRequest } from '../executions/workflowGraph';
 import type { ChainLink } from '../internals/callChain';
 
 /*
@@ -66,10 +67,7 @@ const isExpression = (value: unknown): boolean =>
  * may still await a response, because n8n responds to pending requests whenever it suspends an execution.
  */
 function lastResumedWait({ nodes, ran }: ChainLink): INode | undefined {
-  const waits = nodes.filter(
-    (node) =>
-      isType(node, 'wait') && ['webhook', 'form'].includes(node.parameters.resume as string),
-  );
+  const waits = nodes.filter(waitsForRequest);
   const last = [...ran].reverse().find((name) => waits.some((node) => node.name === name));
   return waits.find(({ name }) => name === last);
 }

@@ -3,7 +3,7 @@ import type { INode } from 'n8n-workflow';
 import { UNHANDLED_FAILURES } from '../../src/internal';
 import { wordingsOf } from '../internals/n8nTexts';
 import type { WorkflowGraph } from '../internals/nodeRuns';
-import { kindOf, nodesAfter, targetsOf } from './unmetered/paidNodes';
+import { kindOf, nodesAfter, targetsOf } from './workflowGraph';
 
 /* The errors that recur in every attempt until the workflow is changed. Most come from a trigger that was replaced. */
 

@@ -1,7 +1,8 @@
 import type { INode } from 'n8n-workflow';
 
 import type { WorkflowGraph } from '../../internals/nodeRuns';
-import { callsWorkflow, isLimiter, isPaid, kindOf, targetsOf } from '../unmetered/paidNodes';
+import { callsWorkflow, isLimiter, isPaid } from '../unmetered/paidNodes';
+import { kindOf, targetsOf } from '../workflowGraph';
 
 /**
  * Matches this package's node types that turn LLM metering back on. In a sub-workflow or after a Wait node, metering is

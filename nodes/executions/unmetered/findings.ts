@@ -3,7 +3,7 @@ import type { ExecutionRecord } from '../../internals/executionRecord';
 import { startItemsHandledBy } from '../../internals/lastOutput';
 import type { ObservedExecution } from '../../internals/subExecutions';
 import { coverageIn } from '../meteredRuns';
-import { rootsOf } from './paidNodes';
+import { rootsOf } from '../workflowGraph';
 import type { SavedCall } from './paidRuns';
 
 /**
