@@ -24,7 +24,7 @@
  * - `--modes regular,queue`: the n8n execution modes to test
  * - `--shapes <names>`: the shapes to run; all by default
  * - `--rounds 100`: the number of rounds in the cpu measurement
- * - `--baseline unmetered|rate_limited|metered`: the workflow that the cpu measurement compares with; see `BASELINES`
+ * - `--baseline unmetered`: the workflow that the cpu measurement compares with; see `BASELINES`
  * - `--tasks 500`: the number of tasks in the rate_limit measurement
  * - `--rpm 150`: the provider's limit in the rate_limit measurement, in requests per minute
  * - `--json`: print only the result

@@ -7,6 +7,7 @@ import { bareAgent, byId, calculator, limitedModel } from '../../support/shapes/
 import type { OwnSwarmWorld } from '../../support/swarmWorld';
 import { rounded } from '../shared/benchmark';
 import { endOfTasks, sendTasks, TEXT } from './tasks';
+import { atVersion } from '../../support/nodeParameters';
 
 /*
  * Measures the CPU overhead of metering by alternating a metered workflow and a baseline in one n8n. A round has four
@@ -30,9 +31,10 @@ const WARM_UP_SHARE = 0.15;
  *
  * - unmetered: Meter LLM Requests is off
  * - rate_limited: Meter LLM Requests is off, and the model is connected through Rate-Limited Chat Model
+ * - version_3: the trigger has version 3, which does not prepare a retry from the failed node
  * - metered: an identical workflow, which shows the measurement noise
  */
-export const BASELINES = ['unmetered', 'rate_limited', 'metered'] as const;
+export const BASELINES = ['unmetered', 'rate_limited', 'version_3', 'metered'] as const;
 export type Baseline = (typeof BASELINES)[number];
 
 type Side = 'metered' | 'baseline';
@@ -61,8 +63,9 @@ export async function measureCpu(world: OwnSwarmWorld, rounds: number, baseline:
     const parent = kindOf(side) === 'rate_limited' ? limitedModel(flow, root) : root;
     flow.attach(model, parent, 'ai_languageModel');
     calculator(flow, root);
-    const parameters = { prefetch: PREFETCH, meterRequests: kindOf(side) === 'metered' };
-    await flow.publish(flow.node.trigger(`cpu-${side}`, parameters));
+    const meterRequests = ['metered', 'version_3'].includes(kindOf(side));
+    const trigger = flow.node.trigger(`cpu-${side}`, { prefetch: PREFETCH, meterRequests });
+    await flow.publish(kindOf(side) === 'version_3' ? atVersion(trigger, 3) : trigger);
   }
 
   async function cpuTime(): Promise<CpuTime> {
