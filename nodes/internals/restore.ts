@@ -22,7 +22,7 @@ export function canRestore(context: IExecuteFunctions): boolean {
 
 /**
  * Takes over the node runs and the context data of `saved` at once, and its pending nodes when the trigger has run. What
- * this execution has already put in its flow context stays.
+ * this execution has already put in its flow context stays. Call `takeOwnNodes` first.
  *
  * @param execution the ID of `saved`
  */
@@ -51,9 +51,12 @@ export function restore(
     1 + runs.reduce((last, run) => Math.max(last, run.executionIndex), 0);
 
   for (const entry of earlier.nodeExecutionStack) {
+    const node = workflow?.nodes?.[entry.node.name];
+    // n8n marks a tool in the workflow when an agent calls it. A sub-agent's later steps are read from there, and its
+    // caller would get an empty reply without the mark.
+    if (node) node.rewireOutputLogTo ??= entry.node.rewireOutputLogTo;
     // `endWithError` and a wait change these settings of a saved node.
-    const { onError, continueOnFail, retryOnFail, disabled } =
-      workflow?.nodes?.[entry.node.name] ?? {};
+    const { onError, continueOnFail, retryOnFail, disabled } = node ?? {};
     entry.node = { ...entry.node, onError, continueOnFail, retryOnFail, disabled };
   }
   // n8n has put the trigger's successors on the stack by the time it calls this hook.
