@@ -7,15 +7,17 @@ import {
   type ExecutionEnd,
   type FailedOutput,
   firstIn,
+  type RunError,
   stringIn,
   type TaskOutput,
 } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../internals/executionRecord';
-import { lastOutputs } from '../internals/lastOutput';
+import { type LastFailure, lastOutputs } from '../internals/lastOutput';
+import { INVALID_RESULT, refusalsIn } from './refusedResults';
 import { keptOf, readRunError } from './runError';
-import { errorsWith, setWarning } from '../internals/nodeRuns';
+import { errorsWith, flowIn, setWarning } from '../internals/nodeRuns';
 
 /**
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
@@ -36,15 +38,11 @@ export function taskOutputsOf(execution: string, record: ExecutionRecord): Execu
 /** Explains at its last node why an execution that n8n shows as successful has not finished its task. */
 export function warnOfLastErrors(record: ExecutionRecord, outputs: ExecutionEnd['outputs']): void {
   for (const output of outputs?.values() ?? []) {
-    if (output.kind !== 'failed' || !output.error.node) continue;
+    const { name, node } = output.kind === 'failed' ? output.error : {};
+    if (!node || name === INVALID_RESULT) continue;
     const remedy =
       'To accept the error, connect another node after this one, or put Task: Complete before it.';
-    setWarning(
-      record,
-      output.error.node,
-      'An attempt fails if its last node outputs only errors. ',
-      remedy,
-    );
+    setWarning(record, node, 'An attempt fails if its last node outputs only errors. ', remedy);
   }
 }
 
@@ -62,9 +60,9 @@ function readOutputs(
     const own = deliveries[at] ?? '';
     const token = liveTokenOf(own);
     if (!token) continue;
-    if (failure) {
-      const originals = errorsWith(record, firstIn(failure.error, stringIn));
-      const error = readRunError({ node: failure.node }, [...failure.error, ...originals]);
+    const refusal = refusalsIn(flowIn(record)).find(({ delivery }) => delivery === own);
+    const error = refusal?.error ?? (failure && errorOf(failure, record));
+    if (error) {
       outputs.set(token.key, { kind: 'failed', error: keptOf(error, execution) });
       continue;
     }
@@ -80,6 +78,10 @@ function readOutputs(
     outputs.set(token.key, output.kind === 'json' ? { ...output, ...access } : output);
   }
   return outputs;
+}
+
+function errorOf({ node, error }: LastFailure, record: ExecutionRecord): RunError {
+  return readRunError({ node }, [...error, ...errorsWith(record, firstIn(error, stringIn))]);
 }
 
 function outputOf(

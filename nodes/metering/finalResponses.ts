@@ -4,6 +4,7 @@ import { type CallNames, getOrInsert, messageOf, type ResponseFacts } from '../.
 import { beforeExecutionEnd } from '../executions/executionEnd';
 import { executionKey } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';
+import { flowContextOf } from '../internals/executionRecord';
 
 /** Maps each execution to the error messages of its failed LLM requests. */
 const failedCalls = new WeakMap<object, Set<string>>();
@@ -53,7 +54,7 @@ export class FinalResponses {
 
   private async ended({ data }: IRun): Promise<void> {
     const { error, lastNodeExecuted, runData } = data.resultData;
-    const refusals = refusalsIn(this.context);
+    const refusals = refusalsIn(flowContextOf(this.context)).map(({ at }) => at);
     const isRefused = refusals.length > 0;
     // Identify the failed node by `lastNodeExecuted`, because the error may name one of its sub-nodes instead, such as
     // the output parser.

@@ -81,7 +81,10 @@ const endSchema = z.discriminatedUnion('kind', [
 
 export type RunEnd = z.infer<typeof endSchema>;
 
-/** A task whose last node has output nothing but its own errors. n8n counts such an execution as successful. */
+/**
+ * A task that has failed although n8n counts its execution as successful: its last node has output nothing but its own
+ * errors, or its result was rejected.
+ */
 export interface FailedOutput {
   readonly kind: 'failed';
   readonly error: RunError;

@@ -8,7 +8,9 @@ import {
   reportOutcomeWithRetry,
 } from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
-import { refuseResult } from '../../../executions/refusedResults';
+import { beforeExecutionEnd, endOf } from '../../../executions/executionEnd';
+import { refusalsIn, refuseResult } from '../../../executions/refusedResults';
+import { flowContextOf } from '../../../internals/executionRecord';
 import { withoutDelivery } from '../../../executions/taskOutputs';
 import { field } from '../../../shared/fields';
 import { readSchema } from '../../../shared/schemas';
@@ -80,9 +82,14 @@ export const completeOperation = outcomeOperation({
     const refuse = async (delivery: string, error: unknown) => {
       const token = await tokenIn(context, delivery, withRedis);
       if (token.test) return;
-      refuseResult(context, delivery, error, (failure) =>
-        reportOutcomeWithRetry(withRedis, token, { kind: 'fail', error: failure }),
-      );
+      const refusal = refuseResult(context, delivery, error);
+      const failure = { ...refusal.error, execution: context.getExecutionId() };
+      beforeExecutionEnd(context, async (run) => {
+        const isLatest = refusalsIn(flowContextOf(context)).includes(refusal);
+        // The report has no effect if a valid result has completed the task.
+        if (isLatest && endOf(run).kind !== 'waiting')
+          await reportOutcomeWithRetry(withRedis, token, { kind: 'fail', error: failure });
+      });
     };
     return async (index, delivery) => {
       const schema = unlessEmpty(schemaOf(index));
