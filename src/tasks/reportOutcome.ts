@@ -186,6 +186,8 @@ export async function reportExecutionEnd(
   const own = outputs?.get(token.key);
   if (own?.kind === 'failed') {
     await recordOutcome(redis, token, { kind: 'fail', error: own.error, isUnhandled: true });
+    // The end no longer decides the outcome, but it unblocks the task's conversation.
+    await recordOutcome(redis, token, { kind: 'ended', end });
     return;
   }
   const output = own && (await prepareOutput(redis, token, own));

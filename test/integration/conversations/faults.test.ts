@@ -3,7 +3,7 @@ import { newWaitLimitId } from '../../../src/messages/waitLimit';
 import { delayRoute } from '../../../src/rabbitmq/delayQueues';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { readWholeTask } from '../../../src/redis/taskRecord';
-import { reportExecutionEnd } from '../../../src/tasks/reportOutcome';
+import { reportExecutionEnd, reportOutcome } from '../../../src/tasks/reportOutcome';
 import { tokenOf } from '../../../src/tasks/token';
 import { failure } from '../../support/failingRuns';
 import { startFaultProxy } from '../../support/faultProxy';
@@ -93,33 +93,40 @@ test('the run of a killed process is repeated after its lease expires, before la
   expect(textsOf(host)).toEqual(['one\ntwo', 'three\nfour']);
 });
 
-test('a chat continues as soon as a worker finishes the current task, even if the trigger was killed', async () => {
-  const killed = startKillableProcess();
-  const { broker, redis } = world;
-  const options = { conversation: conversationSchema.parse(inRunsOf(1)), leaseMs: 600_000 };
-  const settings = settingsOf({ topology: { queue: 'work' }, leaseMs: options.leaseMs });
-  await killed.start({
-    id: 'killed',
-    hangs: true,
-    settings,
-    conversation: options.conversation,
-    broker,
-    redis,
-  });
-  await chats.publish('a', 'one');
-  await killed.running('killed');
-  await killed.kill();
-  const { host } = await world.consume(options);
-  await chats.publish('a', 'two');
-  const key = (await chats.get('one')).conversation?.run ?? '';
-  await chats.withRedis(async (client) => {
-    const queueId = await queueIdOfQueue(client, 'work');
-    const { fence = 0, fingerprint = '' } = await readWholeTask(client, { queueId, key });
-    await reportExecutionEnd(client, tokenOf(queueId, { key, fence }, fingerprint), SUCCEEDED);
-  });
-  await until('the next run', async () => host.runs.length > 0, 20_000);
-  expect(textsOf(host)).toEqual(['two']);
-});
+test.each(['its result', 'an error after Complete'])(
+  'a chat continues as soon as a worker ends the current task with %s, even if the trigger was killed',
+  async (output) => {
+    const killed = startKillableProcess();
+    const { broker, redis } = world;
+    const options = { conversation: conversationSchema.parse(inRunsOf(1)), leaseMs: 600_000 };
+    const settings = settingsOf({ topology: { queue: 'work' }, leaseMs: options.leaseMs });
+    await killed.start({
+      id: 'killed',
+      hangs: true,
+      settings,
+      conversation: options.conversation,
+      broker,
+      redis,
+    });
+    await chats.publish('a', 'one');
+    await killed.running('killed');
+    await killed.kill();
+    const { host } = await world.consume(options);
+    await chats.publish('a', 'two');
+    const key = (await chats.get('one')).conversation?.run ?? '';
+    await chats.withRedis(async (client) => {
+      const queueId = await queueIdOfQueue(client, 'work');
+      const { fence = 0, fingerprint = '' } = await readWholeTask(client, { queueId, key });
+      const token = tokenOf(queueId, { key, fence }, fingerprint);
+      if (output === 'its result') return await reportExecutionEnd(client, token, SUCCEEDED);
+      await reportOutcome(client, token, { kind: 'complete' });
+      const failed = { kind: 'failed', error: { name: 'Error', message: 'Not found' } } as const;
+      await reportExecutionEnd(client, token, { ...SUCCEEDED, outputs: new Map([[key, failed]]) });
+    });
+    await until('the next run', async () => host.runs.length > 0, 20_000);
+    expect(textsOf(host)).toEqual(['two']);
+  },
+);
 
 test('if a trigger loses its connection before it can publish a dead letter, another trigger publishes the dead letter', async () => {
   const { proxy, broker } = await behindProxy();
