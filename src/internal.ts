@@ -101,7 +101,7 @@ export {
 } from './dispatch/request';
 export { reviewSchema } from './domain/dataSchema';
 export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './domain/events';
-export { PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './domain/failures';
+export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './domain/failures';
 export { type ClosedBy, groupSchema } from './domain/groups';
 export type { DeliveryItem, Readiness, RunHost, SavedEnd, WaitingExecution } from './domain/host';
 export type { CallUsage, ModelRequest } from './domain/llmRequest';

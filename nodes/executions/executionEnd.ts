@@ -2,6 +2,7 @@ import type { IExecuteFunctions, IRun } from 'n8n-workflow';
 
 import {
   type ExecutionEnd,
+  isServiceError,
   perObject,
   reportExecutionEnd,
   reportExecutionEndWithRetry,
@@ -22,7 +23,7 @@ import {
   isTest,
 } from '../internals/execution';
 import { CANCELLATION, wordingsOf } from '../internals/n8nTexts';
-import { errorsWith } from '../internals/nodeRuns';
+import { errorsWith, lastModelError } from '../internals/nodeRuns';
 
 /**
  * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced
@@ -63,10 +64,19 @@ export function endOf(run: IRun | undefined): RunEnd {
         error?.message?.endsWith(end),
       );
       if (isUnreadable && lastNodeExecuted === undefined) return { kind: 'succeeded' };
-      // Some errors do not name their node, for example those of the Code node.
-      return endBy(error, [...errorsWith(run.data, error?.message), { node: lastNodeExecuted }]);
+      return failureOf(run.data);
     }
   }
+}
+
+function failureOf(record: IRun['data']): RunEnd {
+  const { error, lastNodeExecuted: node } = record.resultData;
+  // Some errors do not name their node, for example those of the Code node.
+  const end = endBy(error, [...errorsWith(record, error?.message), { node }]);
+  if (end.kind !== 'failed' || end.error.httpStatus || isServiceError(end.error)) return end;
+  // Sentiment Analysis and Guardrails replace the error of their model with one that blames its response.
+  const cause = readRunError({ node }, [lastModelError(record)]);
+  return isServiceError(cause) ? { kind: 'failed', error: cause } : end;
 }
 
 /**

@@ -75,6 +75,18 @@ export const errorsWith = (
     .flat()
     .flatMap((run) => (run?.error && run.error.message === message ? run.error : []));
 
+/** Returns the error of a chat model request of the failed node, unless a retry or a fallback followed that request. */
+export function lastModelError({ resultData }: IRunExecutionData): unknown {
+  const { runData, lastNodeExecuted = '' } = resultData;
+  const failed = runData[lastNodeExecuted]?.findLast(hasEnded);
+  if (!failed?.error) return undefined;
+  const requests = Object.values(runData)
+    .flat()
+    .filter((run) => run?.inputOverride?.ai_languageModel && run.startTime >= failed.startTime);
+  const lastStart = requests.reduce((last, run) => Math.max(last, run.startTime), 0);
+  return requests.find((run) => run.error && run.startTime + run.executionTime > lastStart)?.error;
+}
+
 /** Returns false for a run in progress, and for the placeholder run of a tool call that an agent has only requested. */
 export const hasEnded = (run: ITaskData | undefined): run is ITaskData =>
   run?.executionStatus !== undefined && run.executionStatus !== 'running';

@@ -62,6 +62,12 @@ export function healthSignalOf(result: RunResult): HealthSignal {
   return result.kind === 'run_timeout' ? 'other' : 'available';
 }
 
+/** Returns whether a server was unavailable or busy. */
+export const isServiceError = (error: RunError): boolean =>
+  isServerUnavailable(error) ||
+  error.httpStatus === 408 ||
+  classifyError(error, []) === 'rate_limited';
+
 /**
  * What kept an attempt from finishing, if that was neither the task's data nor the workflow. The names are stored in the
  * task's history.
@@ -81,8 +87,7 @@ export function obstacleOf(result: RunResult): Obstacle | undefined {
   if (!error) return undefined;
   const isReported = result.kind === 'fail' && !result.isUnhandled;
   if (isServerUnavailable(error)) return isReported ? 'reported' : 'unavailable';
-  const isBusy = error.httpStatus === 408 || classifyError(error, []) === 'rate_limited';
-  return isBusy && !isReported ? 'busy' : undefined;
+  return isServiceError(error) && !isReported ? 'busy' : undefined;
 }
 
 /**

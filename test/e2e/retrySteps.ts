@@ -3,8 +3,9 @@ import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { Provider, ProviderOptions } from '../support/provider';
 import { Flow, readTask, startStage } from '../support/shapes';
 import { core, type Part } from '../support/shapes/flow';
-import { endOfTask } from '../support/shapes/publishedShape';
+import { editAndPublish, endOfTask } from '../support/shapes/publishedShape';
 import type { SharedMode } from '../support/sharedN8n';
+import { until } from '../support/until';
 import { lineSteps } from './lineSteps';
 
 export const TASK = "$('Trigger').first().json";
@@ -108,6 +109,15 @@ export function retrySteps(mode: SharedMode) {
     return {
       ...{ id, provider, bodies, send, ended },
       run: (key?: string, data?: object) => send(key, data).then(() => ended(key)),
+      /** Sends a task, and publishes a higher Max Cost per Day once the budget holds it. */
+      async runAcrossHold() {
+        await send();
+        const isHeld = async () => (await readTask(world, queue, 'a')).waits_for === 'budget';
+        const held = until('The task is held', isHeld, 120_000);
+        const raise = () => editAndPublish(world, id, 'Trigger', { budget: { maxCostPerDay: 5 } });
+        const [task] = await Promise.all([ended(), held.then(raise)]);
+        return task;
+      },
       /** Returns the hints of a node in the newest successful execution. */
       async hints(node: string) {
         const [last] = await world.n8n.api.recorded(1, { workflowId: id, status: 'success' });
