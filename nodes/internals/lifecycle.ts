@@ -10,14 +10,19 @@ import { withExecute } from './withExecute';
  * this file at startup, so it must not import the engine (`src`).
  */
 
+export interface FailedCall {
+  readonly node: INode;
+  readonly message: string;
+}
+
 /** An execution that is about to start or resume in this process. */
 export interface StartingExecution {
   /** For a sub-workflow that has just been called: the very object that `getExecutionContext` returns in its caller. */
   readonly caller: object | undefined;
   /** The saved flow context of a resumed or manually retried execution. */
   readonly flow: Readonly<Record<string, unknown>>;
-  /** If the execution resumes because its suspended sub-workflow has failed: the error message. */
-  readonly calleeError: string | undefined;
+  /** Set if the execution resumes because the suspended sub-workflow of `node` has failed. */
+  readonly failedCall: FailedCall | undefined;
   /** Awaits `prepare` with the context of the first node, whatever its type. If `prepare` fails, so does that node. */
   beforeFirstNode(prepare: Prepare): void;
 }
@@ -64,10 +69,12 @@ export function onExecutionStart(handler: (execution: StartingExecution) => void
     const { runtimeData, contextData, nodeExecutionStack } = record.executionData;
     // An error workflow also has a parent execution, but was not called by it.
     const isCalled = runtimeData?.source === 'integrated';
+    const { node, metadata } = nodeExecutionStack[0] ?? {};
+    const message = metadata?.resumeError?.message;
     handler({
       caller: isCalled ? record.parentExecution?.executionContext : undefined,
       flow: contextData.flow ?? {},
-      calleeError: nodeExecutionStack[0]?.metadata?.resumeError?.message,
+      failedCall: node && message ? { node, message } : undefined,
       beforeFirstNode: (prepare) => beforeFirstNode(workflow, prepare),
     });
     subscription.hasHeard = true;

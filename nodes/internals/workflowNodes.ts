@@ -29,9 +29,10 @@ export const runningNode = (context: object): INode | undefined =>
  */
 export function endWithError(context: object, name: string): void {
   const { nodes = {} } = undeclared(context).workflow ?? {};
-  for (const node of [nodes[name], runningNode(context)]) {
-    // Also turn off `continueOnFail`. Older workflows use this setting, and it overrides `onError`.
-    const failing = { onError: 'stopWorkflow', continueOnFail: false, retryOnFail: false };
-    if (node) Object.assign(node, failing);
-  }
+  for (const node of [nodes[name], runningNode(context)]) if (node) stopOnError(node);
+}
+
+export function stopOnError(node: INode): void {
+  // Also turn off `continueOnFail`. Older workflows use this setting, and it overrides `onError`.
+  Object.assign(node, { onError: 'stopWorkflow', continueOnFail: false, retryOnFail: false });
 }

@@ -7,8 +7,8 @@ import { failExecution, registerCaller } from '../executions/failExecution';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { saveTurnsOnce } from '../executions/turnsOnce';
 import { watchPaidNodes } from '../executions/unmetered/watch';
-import { contextOfNode } from '../internals/lifecycle';
-import { endWithError, takeOwnNodes } from '../internals/workflowNodes';
+import { contextOfNode, type FailedCall } from '../internals/lifecycle';
+import { endWithError, stopOnError, takeOwnNodes } from '../internals/workflowNodes';
 import { redisOf } from '../shared/credentials';
 import { nodeError, nodeErrorOf } from '../shared/errors';
 import { ExecutionMeter } from './executionMeter';
@@ -19,8 +19,14 @@ interface Origin {
   readonly plan: MeteringPlan;
   /** The caller's meter. Undefined if the plan comes from the execution's saved record. */
   readonly inherited: ExecutionMeter | undefined;
-  /** The error message of a suspended sub-workflow whose failure has resumed this execution. */
-  readonly calleeError: string | undefined;
+}
+
+/**
+ * Lets a budget also end a caller that was suspended with its sub-workflow. The calling node itself fails, whatever its
+ * On Error setting, so that the next attempt continues there.
+ */
+export function failWithCallee({ node, message }: FailedCall): void {
+  if (message.startsWith(BUDGET_EXHAUSTED)) stopOnError(node);
 }
 
 /**
@@ -29,14 +35,12 @@ interface Origin {
  * @throws NodeOperationError if it cannot be metered. The execution then fails regardless of On Error.
  */
 export async function adoptExecution(context: IExecuteFunctions, origin: Origin): Promise<void> {
-  const { plan, inherited, calleeError } = origin;
+  const { plan, inherited } = origin;
   const node = context.getNode();
   // In a manual retry of the trigger itself, the trigger makes a new plan.
   if (node.type === plan.source?.type) return;
   takeOwnNodes(context);
   try {
-    // A budget also ends the callers of a sub-workflow. This caller was suspended at the time.
-    if (calleeError?.startsWith(BUDGET_EXHAUSTED)) throw new Error(calleeError);
     if (inherited ? inherited.digest !== digestOf(plan) : !isSigned(context, plan)) {
       throw nodeError(node, {
         message: 'The metering settings of this execution do not come from its task',
