@@ -40,9 +40,13 @@ export function warnOfLastErrors(record: ExecutionRecord, outputs: ExecutionEnd[
   for (const output of outputs?.values() ?? []) {
     const { name, node } = output.kind === 'failed' ? output.error : {};
     if (!node || name === INVALID_RESULT) continue;
-    const remedy =
-      'To accept the error, connect another node after this one, or put Task: Complete before it.';
-    setWarning(record, node, 'An attempt fails if its last node outputs only errors. ', remedy);
+    const remedy = 'To accept the error, connect another node after this one.';
+    setWarning(
+      record,
+      node,
+      'An attempt fails if its last node outputs only errors, unless Task: Complete has run. ',
+      remedy,
+    );
   }
 }
 
