@@ -3,11 +3,12 @@ import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 import { perObject } from '../../src/internal';
 import { markInterrupted } from '../internals/checkpoint';
 import { afterExecution, executionKey, failBeforeNextNode } from '../internals/execution';
-import { callersOf, flowContextOf } from '../internals/executionRecord';
+import { callersOf, flowContextOf, waitingCallerOf } from '../internals/executionRecord';
 import { replaceNodeTypes } from '../internals/nodeTypes';
 import { withExecute } from '../internals/withExecute';
 import { endWithError } from '../internals/workflowNodes';
 import { digestsIn } from './runDigests';
+import { kindOf } from './workflowGraph';
 
 /* Forces a running execution to fail, even if its nodes or agents would catch a thrown error and continue. */
 
@@ -16,6 +17,8 @@ import { digestsIn } from './runDigests';
  * because a sub-workflow runs in its caller's process.
  */
 const callers = new Map<string, object>();
+/** The context of the latest node run, for each execution that a later attempt may continue. */
+const runningNodes = new WeakMap<object, IExecuteFunctions>();
 const fatalErrors = new WeakMap<object, Error>();
 
 /** Registers this execution, so that calling `failExecution` in one of its sub-workflows fails it too. */
@@ -33,6 +36,7 @@ export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'
  */
 const interruptible = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
+    runningNodes.set(executionKey(context) ?? {}, context);
     const earlier = fatalErrorOf(context);
     const output = await (earlier ? Promise.reject(earlier) : run()).finally(() => {
       if (!fatalErrorOf(context)) return;
@@ -44,6 +48,13 @@ const interruptible = perObject((type: INodeType) =>
     return output;
   }),
 );
+
+/** Returns the context of the Execute Workflow node that waits for this sub-workflow, if a retry can continue there. */
+export function callingNodeOf(context: object): IExecuteFunctions | undefined {
+  const caller = callers.get(waitingCallerOf(context) ?? '');
+  const running = runningNodes.get(executionKey(caller ?? {}) ?? {});
+  return running && kindOf(running.getNode()) === 'executeWorkflow' ? running : undefined;
+}
 
 /** Fails this execution before its next node starts. In a sub-workflow, also fails the calling task's execution. */
 export async function failExecution(

@@ -198,3 +198,9 @@ export function callerIn(id: string, record: IRunExecutionData): Caller {
     },
   };
 }
+
+/** Returns the ID of the execution that has called this sub-workflow, if it waits for the result. */
+export function waitingCallerOf(context: object): string | undefined {
+  const caller = undeclared(context).runExecutionData?.parentExecution;
+  return caller?.shouldResume === false ? undefined : caller?.executionId;
+}

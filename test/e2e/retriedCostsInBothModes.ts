@@ -1,13 +1,14 @@
-import { readTask } from '../support/shapes';
-import { editAndPublish } from '../support/shapes/publishedShape';
-import { bareAgent, call, chain, chatModel, suspend } from '../support/shapes/steps';
+import { bareAgent, call, chain, chatModel, httpRequest, suspend } from '../support/shapes/steps';
 import type { SharedMode } from '../support/sharedN8n';
-import { until } from '../support/until';
-import { CONTINUES, loop, post, retrySteps } from './retrySteps';
+import { callerSteps } from './callerWorld';
+import { CONTINUES, loop, post, retrySteps, toolOf } from './retrySteps';
+
+const ONE_REQUEST = { trigger: { budget: { maxCostPerDay: 0.1 } } };
 
 /** Tests the response cache and budgets in attempts that continue, also in sub-workflows. This needs n8n 2.30. */
 export function testRetriedCosts(mode: SharedMode): void {
   const { world, node, worker, run } = retrySteps(mode);
+  const report = () => node.task('Report', 'reportUsage', { resource: 'rateLimit', cost: 0.5 });
 
   test.concurrent.each([
     ['after its request', false],
@@ -72,17 +73,11 @@ export function testRetriedCosts(mode: SharedMode): void {
           }
           made.append(post(made, 'Store', [], '={{ $json }}'));
         },
-        { trigger: { budget: { maxCostPerDay: 0.1 } } },
+        ONE_REQUEST,
       );
-      await flow.send();
-      await until(
-        'The task is held',
-        async () => (await readTask(world, queue, 'a')).waits_for === 'budget',
-        120_000,
-      );
-      await editAndPublish(world, flow.id, 'Trigger', { budget: { maxCostPerDay: 5 } });
+
       const paid = held === 'Ask' ? 3 : 2;
-      expect(await flow.ended()).toMatchObject({
+      expect(await flow.runAcrossHold()).toMatchObject({
         state: 'done',
         starts: [held],
         effects: { Mail: 1 },
@@ -90,6 +85,76 @@ export function testRetriedCosts(mode: SharedMode): void {
         usage: { calls: paid },
       });
       expect(flow.bodies('Store')).toEqual([expect.stringContaining('It is late.')]);
+    },
+  );
+
+  test.concurrent.each(['Call', 'Ask'])(
+    'a task continues at "%s" if a budget held its sub-workflow after a wait',
+    async (held) => {
+      const body: Parameters<typeof call>[1] = (inner) => [
+        suspend(inner),
+        chain(inner),
+        chain(inner),
+      ];
+      const flow = await worker(
+        `resumed-${held}`,
+        async (made) => {
+          made.append(post(made, 'Mail'));
+          if (held === 'Call') await call(made, body, CONTINUES);
+          else {
+            chatModel(made, bareAgent(made), { answer: ({ toolResults }) => toolResults.join() });
+            made.attach(node.callTool(await made.subWorkflow(body)), 'Agent', 'ai_tool');
+          }
+          made.append(post(made, 'Store', [], '={{ $json }}'));
+        },
+        ONE_REQUEST,
+      );
+      const task = await flow.runAcrossHold();
+      expect(task).toMatchObject({ state: 'done', starts: [held], effects: { Mail: 1 } });
+      expect(flow.bodies('Store')).toEqual([expect.stringContaining('It is late.')]);
+    },
+  );
+
+  test.concurrent.each([
+    ['metered', { calls: 1, cost_usd: 0.5 }],
+    ['unmetered', { calls: 1, cost_usd: 0.5 }],
+    ['tool', { calls: 3, cost_usd: 0.702 }],
+  ])('a report that exhausts the budget is recorded once (%s)', async (kind, usage) => {
+    const flow = await worker(
+      `reported-${kind}`,
+      (made) =>
+        kind === 'tool'
+          ? [chatModel(made, bareAgent(made)), made.attach(toolOf(report()), 'Agent', 'ai_tool')]
+          : [httpRequest(made, { hasCredential: kind === 'metered' }), made.append(report())],
+      ONE_REQUEST,
+    );
+    const task = await flow.runAcrossHold();
+    expect(task).toMatchObject({ state: 'done', starts: ['Report'], usage });
+    expect(task.usage).not.toHaveProperty('unmetered_nodes');
+  });
+
+  test.concurrent.each([
+    ['caller', 2],
+    ['callee', 4],
+  ])(
+    'a sub-workflow that starts again reports each request of the %s once',
+    async (sender, calls) => {
+      const steps = callerSteps(world);
+      const task = await run(`sent-by-${sender}`, async (made) => {
+        for (const part of steps.items(['a', 'b'])) made.append(part);
+        if (sender === 'caller') made.append(post(made, 'Image'));
+        const id = await made.subWorkflow((inner) => [
+          sender === 'callee' && inner.append(post(inner, 'Image')),
+          inner.append(report()),
+          inner.append(post(inner, 'Store', [200, 503])),
+        ]);
+        made.append(steps.callForEach(id));
+      });
+      expect(task).toMatchObject({
+        starts: ['Call'],
+        effects: { Image: calls },
+        usage: { calls, cost_usd: calls / 2 },
+      });
     },
   );
 }

@@ -8,7 +8,9 @@ import {
   textIn,
   type WithRedis,
 } from '../../../src/internal';
+import { callingNodeOf } from '../../executions/failExecution';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
+import { nextNote } from '../../internals/runNotes';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 import { nodeErrorOf } from '../../shared/errors';
 import { hintOnce } from '../../shared/hints';
@@ -25,11 +27,16 @@ import { ReportOrigin } from './reportOrigin';
 /** How long the budget check waits if Redis is unavailable, in ms. */
 const CHECK_MS = 60_000;
 
-export interface BookedReport {
+interface Recorded {
   /** The recorded cost, or null if no price is known. */
   readonly dollars: number | null;
   /** The number of metered requests whose recorded cost this report replaced. */
   readonly replaced: number;
+  /** The tenant that had paid for those requests. */
+  readonly paidBy?: string | undefined;
+}
+
+interface BookedReport extends Recorded {
   /** @throws NodeOperationError if a budget is exceeded after this report. The execution is failed as well. */
   enforceBudgets(): Promise<void>;
 }
@@ -52,14 +59,17 @@ export class CostReports {
     this.ofAllItems = this.tasksOf();
   }
 
+  /** Records an item's cost once, also if the node fails afterwards and runs again with all its items. */
   async book(index: number, report: CostReport, provider?: string): Promise<BookedReport> {
     const { context, origin } = this;
     const common = await this.ofAllItems;
     const tasks = common.batch ? await this.tasksOf(index) : common;
-    const claimed = origin.claim(report, tasks.tasks);
+    const note = this.noteOf(index);
+    const claimed = note.recorded ? undefined : origin.claim(report, tasks.tasks);
     // A report that replaces a metered cost is charged to the same tenant. That is not always the task's tenant,
     // because Rate-Limited Chat Model has its own Tenant option.
-    const source = this.sourceOf(index, tasks, claimed && origin.tenant);
+    const paidBy = claimed ? origin.tenant : note.recorded?.paidBy;
+    const source = this.sourceOf(index, tasks, paidBy);
     const { model = '' } = report;
     const endpoint = { address: undefined, isIdentified: true, ...endpointNamed(model, provider) };
     const costs = (await readMoney(source, this.withRedis)).costsOf(endpoint, model);
@@ -67,17 +77,24 @@ export class CostReports {
     // If the workflow reports usage for an LLM response that came from the cache, record no cost. The earlier attempt
     // that paid for the response has already reported its cost.
     if (earlier?.length === 0 && claimed?.length !== 0) {
-      return { dollars: 0, replaced: 0, enforceBudgets: () => Promise.resolve() };
+      note.recorded = { dollars: 0, replaced: 0, paidBy };
+      return { ...note.recorded, enforceBudgets: () => Promise.resolve() };
     }
-    const price = await costs.report(report, earlier, (amounts) =>
-      this.tally?.add(countsOf(amounts)),
-    );
-    if (!claimed) origin.markReported(report);
-    if (price) this.withdrawWarnings(claimed ?? []);
-    else hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
+    if (!note.recorded) {
+      const price = await costs.report(report, earlier, (amounts) =>
+        this.tally?.add(countsOf(amounts)),
+      );
+      if (!claimed) origin.markReported(report);
+      if (price) this.withdrawWarnings(claimed ?? []);
+      else hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
+      note.recorded = {
+        dollars: price ? price.cost / DOLLAR : null,
+        replaced: earlier?.length ?? 0,
+        paidBy,
+      };
+    }
     return {
-      dollars: price ? price.cost / DOLLAR : null,
-      replaced: earlier?.length ?? 0,
+      ...note.recorded,
       async enforceBudgets() {
         try {
           await costs.refuseIfExceeded({
@@ -91,6 +108,13 @@ export class CostReports {
         }
       },
     };
+  }
+
+  /** A sub-workflow that starts again repeats its own requests but not its caller's, so those are noted at the call. */
+  private noteOf(index: number): { recorded?: Recorded } {
+    const { context, origin } = this;
+    const owner = (origin.isInCaller && callingNodeOf(context)) || context;
+    return nextNote(owner, `${context.getNode().name} ${index}`);
   }
 
   private withdrawWarnings(claimed: readonly BookedRequest[]): void {

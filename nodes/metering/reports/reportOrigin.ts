@@ -67,6 +67,8 @@ interface Candidate {
 
 /** Finds the upstream nodes and the metered requests that one run of Report Usage refers to. */
 export class ReportOrigin {
+  /** Whether no node of this sub-workflow can have made the requests. */
+  isInCaller = false;
   /** The nearest upstream nodes that could have made requests, but were not metered. */
   private readonly unmetered = new Set<string>();
   /** The metered requests whose recorded cost the Report Usage node may overwrite, newest first. */
@@ -174,6 +176,10 @@ export class ReportOrigin {
         this.add(during, reach === 'any' ? 'under' : 'named');
         if (reach === 'any') this.unmetered.add(name);
       } else if (type.endsWith('.executeWorkflowTrigger')) {
+        this.isInCaller =
+          reach === 'any' &&
+          ahead.at(-1)?.[0] === source &&
+          this.candidates.length + this.unmetered.size === 0;
         const ofCaller = requests.filter(({ kind, at }) => kind === 'main' && at <= from);
         const last = ofCaller.filter(({ node }) => node === ofCaller[0]?.node);
         this.add(last, narrower(reach, 'unpriced'));

@@ -5,7 +5,6 @@ import {
   DOLLAR,
   invalidValue,
   isBlank,
-  perObject,
   rateLimiterFor,
   readDollars,
   readReservation,
@@ -16,8 +15,8 @@ import {
   ValidationError,
 } from '../../../../src/internal';
 import { liveTokenOf } from '../../../executions/deliveryFinder';
-import { isTest, isTool } from '../../../internals/execution';
-import { type BookedReport, CostReports } from '../../../metering/reports/costReports';
+import { isTest } from '../../../internals/execution';
+import { CostReports } from '../../../metering/reports/costReports';
 import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
 import { atPath, hasExpression, toMs } from '../../../shared/parameters';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
@@ -118,7 +117,6 @@ export const reportUsageOperation = itemOperation({
   fields,
   async prepare({ context, values, finder }, withRedis) {
     const { rateLimits } = rateLimiterFor(await redisSettings(context));
-    const booked = bookedBy(context);
     const findEarlier = earlierReservation(context);
     let reports: CostReports | undefined;
     /**
@@ -147,11 +145,8 @@ export const reportUsageOperation = itemOperation({
         );
       }
       // Record the cost before checking the rate limit: the money has been spent even if that check throws.
-      if (report && !booked.has(index)) {
-        reports ??= new CostReports(context, withRedis);
-        booked.set(index, await reports.book(index, report, textIn(item.options.provider)));
-      }
-      const booking = booked.get(index);
+      if (report) reports ??= new CostReports(context, withRedis);
+      const booking = report && (await reports?.book(index, report, textIn(item.options.provider)));
       const costs = booking && { cost_usd: booking.dollars, replaced_calls: booking.replaced };
       try {
         if (rateLimit === undefined) return { json: { result: 'booked', ...costs } };
@@ -172,19 +167,6 @@ export const reportUsageOperation = itemOperation({
     };
   },
 });
-
-const bookedIn = perObject(() => new Map<number, BookedReport>());
-
-/**
- * Returns the costs that this node run has already recorded, by item index. This prevents double charging when n8n's
- * Retry On Fail reruns all items.
- *
- * A call by an AI agent always gets an empty map. The agent's tool calls share one node run, so a second call would be
- * mistaken for a retry.
- */
-function bookedBy(context: IExecuteFunctions): Map<number, BookedReport> {
-  return bookedIn((!isTool(context) && context.getExecuteData?.()) || {});
-}
 
 function usedOf(item: Values): Used {
   if (item.outcome === 'refused') {
