@@ -238,6 +238,37 @@ describe('with two workers of concurrency 1', () => {
     },
   );
 
+  test('a postponement that Run in Parallel outputs as an error does not fail the attempt that continues', async () => {
+    const { node } = steps;
+    await unconsumed('approved');
+    const wait = node.wait();
+    wait.parameters.responseMode = 'lastNode';
+    const { id } = await steps.line([
+      node.trigger('approvals', { maxAttempts: 1 }),
+      node.effect('resume', '={{ [$execution.resumeUrl] }}'),
+      wait,
+      { ...steps.parallel(['part'], { queue: 'approved' }), onError: 'continueRegularOutput' },
+    ]);
+    await send('approvals', ['one', 'two']);
+    await until(
+      'Both executions are suspended',
+      async () =>
+        (await world.n8n.api.executions({ workflowId: id, status: 'waiting' })).length === 2,
+      120_000,
+    );
+    const responses = world.witness
+      .bodies('resume')
+      .map((body) => fetch((JSON.parse(body) as [string])[0]));
+    await postponed('approvals');
+    await steps.agents('approved');
+    await Promise.all(responses);
+    const tasks = await ended('approvals', 2);
+    expect(tasks.map(({ state }) => state)).toEqual(['done', 'done']);
+    expect(tasks.flatMap(({ start }) => start ?? [])).toEqual([
+      expect.stringContaining('"node":"Parallel"'),
+    ]);
+  });
+
   test('a task whose ancestors hold all other slots is dead-lettered in its first attempt', async () => {
     await level('middle', 'agents', { maxAttempts: 5 });
     await level('outer', 'middle');

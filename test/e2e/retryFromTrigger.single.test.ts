@@ -62,8 +62,10 @@ describe('a retry starts at the trigger', () => {
     });
   });
 
+  // With this backoff, the retry starts when the test asks for it.
+  const trigger = { initialBackoffSeconds: 86_400, maxBackoffMinutes: 1440 };
+
   test.concurrent('of a version that was published since, and says so', async () => {
-    const trigger = { initialBackoffSeconds: 86_400, maxBackoffMinutes: 1440 };
     const flow = await worker('version', mailAndStore(503), { trigger });
     await flow.send();
     await reaches('version', 'a', 'retrying');
@@ -74,6 +76,45 @@ describe('a retry starts at the trigger', () => {
     const text = 'started at the trigger, because another version of the workflow was published';
     expect(await flow.hints('Trigger')).toEqual([`This attempt ${text}.`]);
     expect((await cli('task', 'a', '--queue', 'version')).out).toContain(text);
+  });
+
+  test.concurrent('if its payload has changed', async () => {
+    const flow = await worker('changed', mailAndStore(503), { trigger });
+    const store = node.task('Store', 'store', {
+      resource: 'payload',
+    });
+    const dispatch = node.task('Send', 'dispatch', { queue: 'changed', ref: '={{ $json.claim }}' });
+    const send = await hook('change', store, dispatch);
+    const key = (await send()).key as string;
+    await reaches('changed', key, 'retrying');
+    const { client, prefix } = world.keys;
+    const [payload = ''] = await client.keys(`${prefix}*:claim`);
+    await client.hset(payload, 'content', '["new"]');
+    await cli('queue', 'retry-now', 'changed', key);
+    expect(await flow.ended(key)).toMatchObject({
+      starts: ['other_content'],
+      effects: { Mail: 2 },
+    });
+  });
+
+  test.concurrent.each([
+    ['after a day', 'expired', 'at'],
+    ["if its history names another task's execution", 'other_task', 'execution'],
+  ] as const)('%s', async (_what, reason, field) => {
+    const flow = await worker(reason, mailAndStore(503, 503), { trigger });
+    await Promise.all([flow.send('a'), flow.send('b')]);
+    await reaches(reason, 'a', 'retrying');
+    const other = await reaches(reason, 'b', 'retrying');
+    const value = {
+      at: new Date(Date.now() - 25 * 3_600_000).toISOString(),
+      execution: other.history.find(({ execution }) => execution)?.execution,
+    }[field];
+    const key = (await world.keys.tasks()).find((one) => one.endsWith(`|${reason}}:task:a`)) ?? '';
+    const { history = '' } = await world.keys.hash(key);
+    const changed = history.replace(new RegExp(`"${field}":"[^"]+"`), `"${field}":"${value}"`);
+    await world.keys.client.hset(key, 'history', changed);
+    await cli('queue', 'retry-now', reason, 'a');
+    expect(await flow.ended()).toMatchObject({ starts: [reason], effects: { Mail: 3 } });
   });
 
   test.concurrent('after a replay', async () => {
