@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 
 export interface N8nHttp {
   /** The session cookie. Other processes can use it as well. */
@@ -80,7 +80,8 @@ export function signedIn(url: string, cookie: string): N8nHttp {
         // API key labels must be unique, and many test sessions may share this n8n.
         label: randomUUID(),
         scopes: SCOPES,
-        expiresAt: null,
+        // n8n 2.0 makes a key from only its user, the current second and its expiry, and rejects an equal key.
+        expiresAt: Math.floor(Date.now() / 1000) + randomInt(1e6, 1e8),
       });
       const { rawApiKey } = await apiKey;
       const headers = { 'x-n8n-api-key': rawApiKey };
