@@ -4,7 +4,7 @@ import type { ChainLink } from '../../../../nodes/internals/callChain';
 import { findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
 
 const node = (type: string, parameters: object = {}, more: Partial<INode> = {}) =>
-  ({ name: type, type: `n8n.${type}`, typeVersion: 2, parameters, ...more }) as INode;
+  ({ name: type, type: `n8n-nodes-base.${type}`, typeVersion: 2, parameters, ...more }) as INode;
 
 /** Builds one execution for a chain of workflow calls. By default, the execution has run all `nodes` in order. */
 const link = (mode: ChainLink['mode'], nodes: INode[], more: Partial<ChainLink> = {}) => ({

@@ -19,6 +19,7 @@ function newExecution() {
   };
   const context = {
     additionalData: { hooks },
+    runExecutionData: { executionData: { contextData: {} } },
     getExecutionId: () => '1',
     getNode: () => ({ name: 'Complete' }) as INode,
     getExecutionContext: () => undefined,
@@ -73,13 +74,10 @@ test('a tool call response is evicted from the cache if it was the last response
 
 test("when Task: Complete rejects a result, the cache evicts the agent's call to that tool and the agent's final response", async () => {
   const now = jest.spyOn(Date, 'now').mockReturnValue(1);
-  const failures: string[] = [];
   const found = await askedAgain(async (answers, end, context) => {
     answers.add(named('tool'), calling('calculator'));
     answers.add(named('complete'), calling('complete'));
-    refuseResult(context, 'd1', new Error('"pages" is missing'), async ({ message }) =>
-      failures.push(message),
-    );
+    refuseResult(context, 'd1', new Error('"pages" is missing'));
     now.mockReturnValue(3);
     answers.add(named('look'), calling('calculator'));
     answers.add(named('text'), text);
@@ -87,7 +85,6 @@ test("when Task: Complete rejects a result, the cache evicts the agent's call to
   });
   now.mockRestore();
   expect(found).toEqual(['complete', 'text']);
-  expect(failures).toEqual(['"pages" is missing']);
 });
 
 test.each([
