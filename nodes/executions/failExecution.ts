@@ -3,12 +3,12 @@ import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 import { perObject } from '../../src/internal';
 import { markInterrupted } from '../internals/checkpoint';
 import { afterExecution, executionKey, failBeforeNextNode } from '../internals/execution';
-import { callersOf, flowContextOf, waitingCallerOf } from '../internals/executionRecord';
+import { callersOf, flowContextOf } from '../internals/executionRecord';
 import { replaceNodeTypes } from '../internals/nodeTypes';
 import { withExecute } from '../internals/withExecute';
 import { endWithError } from '../internals/workflowNodes';
 import { digestsIn } from './runDigests';
-import { kindOf } from './workflowGraph';
+import { trackCall } from './runningCalls';
 
 /* Forces a running execution to fail, even if its nodes or agents would catch a thrown error and continue. */
 
@@ -17,8 +17,6 @@ import { kindOf } from './workflowGraph';
  * because a sub-workflow runs in its caller's process.
  */
 const callers = new Map<string, object>();
-/** The context of the latest node run, for each execution that a later attempt may continue. */
-const runningNodes = new WeakMap<object, IExecuteFunctions>();
 const fatalErrors = new WeakMap<object, Error>();
 
 /** Registers this execution, so that calling `failExecution` in one of its sub-workflows fails it too. */
@@ -36,25 +34,19 @@ export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'
  */
 const interruptible = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
-    runningNodes.set(executionKey(context) ?? {}, context);
     const earlier = fatalErrorOf(context);
-    const output = await (earlier ? Promise.reject(earlier) : run()).finally(() => {
-      if (!fatalErrorOf(context)) return;
-      endWithError(context, context.getNode().name);
-      if (!earlier) markInterrupted(context);
-    });
+    const output = await (earlier ? Promise.reject(earlier) : trackCall(context, run)).finally(
+      () => {
+        if (!fatalErrorOf(context)) return;
+        endWithError(context, context.getNode().name);
+        if (!earlier) markInterrupted(context);
+      },
+    );
     const error = fatalErrorOf(context);
     if (error) throw error;
     return output;
   }),
 );
-
-/** Returns the context of the Execute Workflow node that waits for this sub-workflow, if a retry can continue there. */
-export function callingNodeOf(context: object): IExecuteFunctions | undefined {
-  const caller = callers.get(waitingCallerOf(context) ?? '');
-  const running = runningNodes.get(executionKey(caller ?? {}) ?? {});
-  return running && kindOf(running.getNode()) === 'executeWorkflow' ? running : undefined;
-}
 
 /** Fails this execution before its next node starts. In a sub-workflow, also fails the calling task's execution. */
 export async function failExecution(

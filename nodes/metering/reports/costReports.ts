@@ -8,7 +8,7 @@ import {
   textIn,
   type WithRedis,
 } from '../../../src/internal';
-import { callingNodeOf } from '../../executions/failExecution';
+import { callingNodeOf } from '../../executions/runningCalls';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
 import { nextNote } from '../../internals/runNotes';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
