@@ -2,30 +2,22 @@ import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 
 import { perObject } from '../../src/internal';
 import { markInterrupted } from '../internals/checkpoint';
-import { afterExecution, executionKey, failBeforeNextNode } from '../internals/execution';
+import { executionKey, failBeforeNextNode } from '../internals/execution';
 import { callersOf, flowContextOf } from '../internals/executionRecord';
 import { replaceNodeTypes } from '../internals/nodeTypes';
 import { withExecute } from '../internals/withExecute';
 import { endWithError } from '../internals/workflowNodes';
 import { digestsIn } from './runDigests';
-import { trackCall } from './runningCalls';
+import { runningExecution, trackCall, trackExecution } from './runningCalls';
 
 /* Forces a running execution to fail, even if its nodes or agents would catch a thrown error and continue. */
 
-/**
- * The contexts of the Agent Swarm Trigger executions in this process, by execution ID. An in-process map is enough,
- * because a sub-workflow runs in its caller's process.
- */
-const callers = new Map<string, object>();
 const fatalErrors = new WeakMap<object, Error>();
 
 /** Registers this execution, so that calling `failExecution` in one of its sub-workflows fails it too. */
 export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'>): void {
-  const id = context.getExecutionId();
-  if (executionKey(callers.get(id) ?? {}) === executionKey(context)) return;
-  callers.set(id, context);
-  afterExecution(context, () => Promise.resolve(void callers.delete(id)));
-  if (digestsIn(flowContextOf(context))) replaceNodeTypes(context, interruptible);
+  const isNew = trackExecution(context);
+  if (isNew && digestsIn(flowContextOf(context))) replaceNodeTypes(context, interruptible);
 }
 
 /**
@@ -54,7 +46,7 @@ export async function failExecution(
   error: Error,
 ): Promise<void> {
   fail(context, error);
-  for await (const { id } of callersOf(context)) fail(callers.get(id) ?? {}, error);
+  for await (const { id } of callersOf(context)) fail(runningExecution(id) ?? {}, error);
 }
 
 /** Returns the error passed to `failExecution`, if any, so that a node that is still running can stop too. */

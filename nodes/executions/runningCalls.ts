@@ -1,7 +1,24 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
+import { afterExecution, executionKey } from '../internals/execution';
 import { waitingCallerOf } from '../internals/executionRecord';
 import { kindOf } from './workflowGraph';
+
+/* Lets a sub-workflow find its callers. Maps in memory are enough, because it runs in its caller's process. */
+
+/** A context of each running execution of a task, by execution ID. */
+const executions = new Map<string, object>();
+
+/** Lets `runningExecution` find this execution until it ends. Returns false if it is already tracked. */
+export function trackExecution(context: Pick<IExecuteFunctions, 'getExecutionId'>): boolean {
+  const id = context.getExecutionId();
+  if (executionKey(executions.get(id) ?? {}) === executionKey(context)) return false;
+  executions.set(id, context);
+  afterExecution(context, () => Promise.resolve(void executions.delete(id)));
+  return true;
+}
+
+export const runningExecution = (id = ''): object | undefined => executions.get(id);
 
 /** The contexts of the running Execute Workflow nodes at which a retry could continue, by execution ID. */
 const calls = new Map<string, IExecuteFunctions>();
