@@ -6,9 +6,7 @@ import {
   creatorOf,
   type ExecutionEnd,
   type FailedOutput,
-  firstIn,
   type RunError,
-  stringIn,
   type TaskOutput,
 } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
@@ -17,7 +15,8 @@ import type { ExecutionRecord } from '../internals/executionRecord';
 import { type LastFailure, lastOutputs } from '../internals/lastOutput';
 import { INVALID_RESULT, refusalsIn } from './refusedResults';
 import { keptOf, readRunError } from './runError';
-import { errorsWith, flowIn, setWarning } from '../internals/nodeRuns';
+import { flowIn, setWarning } from '../internals/nodeRuns';
+import { withCauses } from '../internals/ownErrors';
 
 /**
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
@@ -84,9 +83,8 @@ function readOutputs(
   return outputs;
 }
 
-function errorOf({ node, error }: LastFailure, record: ExecutionRecord): RunError {
-  return readRunError({ node }, [...error, ...errorsWith(record, firstIn(error, stringIn))]);
-}
+const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunError =>
+  readRunError({ node }, withCauses(error, record));
 
 function outputOf(
   items: readonly INodeExecutionData[] | undefined,

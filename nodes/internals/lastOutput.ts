@@ -8,7 +8,17 @@ import type {
   ISourceData,
 } from 'n8n-workflow';
 
-import { errorIn, isPassedOn, type LenientNode, lenientNodes, type NodeRun } from './ownErrors';
+import { flowIn } from './nodeRuns';
+import {
+  errorIn,
+  isCall,
+  isPassedOn,
+  type LenientNode,
+  lenientNodes,
+  type NodeRun,
+  type ReturnedErrors,
+  returnedErrorsIn,
+} from './ownErrors';
 import { nodesOfWorkflow } from './workflowNodes';
 
 /*
@@ -34,7 +44,7 @@ const FILTER = /^n8n-nodes-base\.(filter|removeDuplicates)$/;
  * input through, and the sub-workflow may report the real result later.
  */
 export const isDetachedCall = ({ type, disabled, parameters }: INode): boolean =>
-  type.endsWith('.executeWorkflow') &&
+  isCall(type) &&
   !disabled &&
   (parameters.options as IDataObject | undefined)?.waitForSubWorkflow === false;
 
@@ -81,13 +91,14 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
   const starts = runData[plan.trigger]?.[0]?.data?.main?.[0] ?? [];
   const runs = mainRunsOf(record);
   const finalItems = finalItemsOf(runs, plan);
+  const returned = returnedErrorsIn(flowIn(record));
   const outputOf = (last: readonly NodeRun[], isOwn: (item: INodeExecutionData) => unknown) => {
     const all = last.flatMap((run) =>
       finalItems(run)
         .filter(isOwn)
         .map((item) => ({ run, item })),
     );
-    return { items: all.map(({ item }) => item), failure: failureIn(all, runs, plan) };
+    return { items: all.map(({ item }) => item), failure: failureIn(all, runs, plan, returned) };
   };
   if (starts.length === 1) {
     const last = runs.filter(({ node }) => node === lastNodeExecuted);
@@ -108,12 +119,14 @@ function failureIn(
   final: readonly { readonly run: NodeRun; readonly item: INodeExecutionData }[],
   runs: readonly NodeRun[],
   { lenient = [] }: Plan,
+  returned: ReturnedErrors,
 ): LastFailure | undefined {
   const [first] = final;
   const node = lenient.find(({ name }) => name === first?.run.node);
-  const error = first && node && errorIn(first.item, first.run, node);
-  if (!error || !final.every(({ item, run }) => errorIn(item, run, node))) return undefined;
-  if (!first.run.task.error && isPassedOn(first.item, node, runs, lenient)) return undefined;
+  const error = first && node && errorIn(first.item, first.run, node, returned);
+  if (!error || !final.every(({ item, run }) => errorIn(item, run, node, returned)))
+    return undefined;
+  if (isPassedOn(first.item, first.run, node, runs, lenient)) return undefined;
   return { node, error, runs: [...new Set(final.map(({ run }) => run.index))] };
 }
 
@@ -140,7 +153,10 @@ export function startItemsHandledBy(
  *
  * @param also the names of nodes whose failed runs should be included
  */
-const mainRunsOf = ({ resultData }: IRunExecutionData, also: readonly string[] = []): NodeRun[] =>
+export const mainRunsOf = (
+  { resultData }: IRunExecutionData,
+  also: readonly string[] = [],
+): NodeRun[] =>
   Object.entries(resultData.runData)
     .flatMap(([node, tasks]) => tasks.map((task, index) => ({ node, index, task })))
     .filter(({ node, task }) => task?.data?.main ?? (task && also.includes(node)))

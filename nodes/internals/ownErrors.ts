@@ -1,11 +1,15 @@
-import type { INode, INodeExecutionData, ITaskData } from 'n8n-workflow';
+import type { INode, INodeExecutionData, IRunExecutionData, ITaskData } from 'n8n-workflow';
 
-import { fieldsIn } from '../../src/internal';
+import { fieldsIn, firstIn, stringIn } from '../../src/internal';
 import { wordingsOf } from './n8nTexts';
+import { errorsWith } from './nodeRuns';
 
 /* Tells a node's own errors from data, in the output of a node that fails without failing its execution. */
 
-/** A node whose On Error setting is to continue, or an AI Agent. It is stored in the execution record. */
+/**
+ * A node whose On Error setting is to continue, an AI Agent, or Execute Sub-workflow. It is stored in the execution
+ * record.
+ */
 export interface LenientNode extends Pick<INode, 'name' | 'type'> {
   readonly onError: NonNullable<INode['onError']>;
 }
@@ -18,17 +22,31 @@ export interface NodeRun {
 }
 
 const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
+export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
 
 export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
   nodes.flatMap(({ name, type, disabled, continueOnFail, onError }) => {
     onError ??= continueOnFail ? 'continueRegularOutput' : 'stopWorkflow';
-    return !disabled && (onError !== 'stopWorkflow' || isAgent(type))
+    return !disabled && (onError !== 'stopWorkflow' || isAgent(type) || isCall(type))
       ? { name, type, onError }
       : [];
   });
 
 /** n8n takes an item for an error if it has `error` and no other fields than these. Database nodes add the last two. */
 const ERROR_FIELDS = ['error', 'message', 'details', 'description', 'item'];
+
+/** For the `json` of each item that is the error of a sub-workflow's last node: the objects that describe that error. */
+export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
+
+const RETURNED = 'agentSwarmReturnedErrors';
+
+/** Reads the list from a flow context. An item's `json` is still its key in a saved record, which keeps shared objects. */
+export const returnedErrorsIn = (flow: Readonly<Record<string, unknown>> = {}) =>
+  new Map(flow[RETURNED] as ReturnedErrors | undefined);
+
+export function storeReturnedErrors(flow: Record<string, unknown>, errors: ReturnedErrors): void {
+  if (errors.size > 0 || flow[RETURNED]) flow[RETURNED] = [...errors];
+}
 
 /**
  * Returns the objects that describe the error that `item` stands for, or undefined if it is data.
@@ -39,10 +57,12 @@ export function errorIn(
   item: INodeExecutionData,
   { task }: NodeRun,
   node: LenientNode,
-): unknown[] | undefined {
+  returned: ReturnedErrors,
+): readonly unknown[] | undefined {
   const { json } = item;
   // If the node threw, n8n has passed its input on.
   if (task.error) return [task.error];
+  if (isCall(node.type) && returned.has(json)) return returned.get(json);
   if (isAgent(node.type) && wordingsOf('agentStopped').includes(json.output as string))
     return [json.output];
   if (node.onError === 'stopWorkflow' || !json.error) return undefined;
@@ -51,6 +71,12 @@ export function errorIn(
     (node.onError === 'continueErrorOutput' && task.data?.main?.at(-1)?.includes(item));
   return isError ? [item.error, json.error, json.details, { message: json.message }] : undefined;
 }
+
+/** Adds what the sub-nodes' runs say about an error. An agent's error item has nothing but the message. */
+export const withCauses = (error: readonly unknown[], record: IRunExecutionData): unknown[] => [
+  ...error,
+  ...errorsWith(record, firstIn(error, stringIn)),
+];
 
 const textOf = ({ json: { error } }: INodeExecutionData): unknown =>
   typeof error === 'string' ? error : fieldsIn(error).message;
@@ -61,12 +87,13 @@ const kindOf = (type: string): string => (type.includes('langchain.') ? 'ai' : t
 /** Returns whether an error item only repeats the error of an earlier node, as the output of a node that logs it can. */
 export function isPassedOn(
   item: INodeExecutionData,
+  run: NodeRun,
   node: LenientNode,
   runs: readonly NodeRun[],
   lenient: readonly LenientNode[],
 ): boolean {
   const text = textOf(item);
-  if (text === undefined) return false;
+  if (run.task.error || text === undefined) return false;
   const origin = runs.find(({ task }) =>
     task.data?.main?.some((items) => items?.some((one) => textOf(one) === text)),
   );

@@ -1,6 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { BUDGET_EXHAUSTED, messageOf, withRedisOf } from '../../src/internal';
+import { tellCallerOfErrors } from '../executions/calleeErrors';
 import { liveTokenOf } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { failExecution, registerCaller } from '../executions/failExecution';
@@ -51,6 +52,7 @@ export async function adoptExecution(context: IExecuteFunctions, origin: Origin)
     const trigger = contextOfNode(context, { ...plan.source, name: plan.trigger, parameters: {} });
     const meter = inherited ?? (await reopenMeter(trigger, plan));
     registerCaller(context);
+    tellCallerOfErrors(context);
     followResumed(context, () => Promise.resolve(withRedisOf(meter.redis)));
     startMetering(trigger, meter);
     const tasks = plan.tasks.flatMap(({ delivery }) => liveTokenOf(delivery) ?? []);

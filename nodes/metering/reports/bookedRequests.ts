@@ -4,6 +4,7 @@ import { type PaidCall, withoutGrants } from '../../../src/internal';
 import { METERING_PLAN, planOf } from '../../executions/meteringPlan';
 import { isLimiter, isModel } from '../../executions/unmetered/paidNodes';
 import { flowContextOf } from '../../internals/executionRecord';
+import { isCall } from '../../internals/ownErrors';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 
 /**
@@ -65,6 +66,6 @@ const reportsCosts = ({ parameters: { operation, model, cost = '' } }: INode): b
 function mayBeReported(context: Context): boolean {
   const nodes = nodesOfWorkflow(context);
   if (nodes.some(reportsCosts)) return true;
-  const calls = nodes.some(({ type }) => type.endsWith('.executeWorkflow'));
+  const calls = nodes.some(({ type }) => isCall(type));
   return planOf(context) !== undefined && (calls || context.getMode() === 'integrated');
 }

@@ -1,0 +1,61 @@
+import type { IExecuteFunctions, INode } from 'n8n-workflow';
+
+import { beforeSavingSuccess } from '../internals/execution';
+import { type ExecutionRecord, flowContextOf, waitingCallerOf } from '../internals/executionRecord';
+import { mainRunsOf } from '../internals/lastOutput';
+import { flowIn } from '../internals/nodeRuns';
+import {
+  errorIn,
+  isPassedOn,
+  lenientNodes,
+  returnedErrorsIn,
+  storeReturnedErrors,
+  withCauses,
+} from '../internals/ownErrors';
+import { nodesOfWorkflow } from '../internals/workflowNodes';
+import { runningExecution } from './runningCalls';
+
+/**
+ * Makes a sub-workflow tell its caller which of the returned items are errors of its last node. To the caller they look
+ * like data, so a task that ends with the call would be done.
+ *
+ * The items themselves cannot carry this, because the Code node rejects an item with an unknown property.
+ */
+export function tellCallerOfErrors(context: IExecuteFunctions): void {
+  const flow = flowContextOf(runningExecution(waitingCallerOf(context)) ?? {});
+  if (!flow) return;
+  beforeSavingSuccess(context, ({ data }) => {
+    const errors = returnedErrorsIn(flow);
+    for (const { json, error } of returnedItems(data, nodesOfWorkflow(context))) {
+      if (error) errors.set(json, error);
+      // This sub-workflow has received the error of an earlier call, and has handled it.
+      else errors.delete(json);
+    }
+    storeReturnedErrors(flow, errors);
+  });
+}
+
+interface ReturnedItem {
+  readonly json: object;
+  readonly error: readonly unknown[] | undefined;
+}
+
+function returnedItems(record: ExecutionRecord, nodes: readonly INode[]): ReturnedItem[] {
+  const { lastNodeExecuted } = record.resultData;
+  const [runs, lenient] = [mainRunsOf(record), lenientNodes(nodes)];
+  const node = lenient.find(({ name }) => name === lastNodeExecuted);
+  const returned = returnedErrorsIn(flowIn(record));
+  const items = runs
+    .filter((run) => run.node === lastNodeExecuted)
+    .flatMap((run) =>
+      (run.task.data?.main ?? [])
+        .flatMap((output) => output ?? [])
+        .map((item) => ({ item, run, error: node && errorIn(item, run, node, returned) })),
+    );
+  const first = items.find(({ error }) => error);
+  const areOwn = node && first && !isPassedOn(first.item, first.run, node, runs, lenient);
+  return items.map(({ item: { json }, error }) => ({
+    json,
+    error: areOwn && error ? [{ node }, ...withCauses(error, record)] : undefined,
+  }));
+}
