@@ -3,11 +3,19 @@ import type { INode } from 'n8n-workflow';
 import type { FailedNode, PreviousRun } from '../../src/internal';
 import { liveTokensIn } from '../executions/deliveryFinder';
 import { digestsIn } from '../executions/runDigests';
-import { kindOf, nodesAfter, targetsOf, waitsForRequest } from '../executions/workflowGraph';
+import {
+  kindOf,
+  mentions,
+  nodesAfter,
+  rootsOf,
+  targetsOf,
+  waitsForRequest,
+} from '../executions/workflowGraph';
 import { type Checkpoint, rewind, rewindToSource } from '../internals/checkpoint';
 import { callerIn, type ExecutionRecord } from '../internals/executionRecord';
 import { isDetachedCall } from '../internals/lastOutput';
 import { flowIn, pendingNodes, runsIn, type WorkflowGraph } from '../internals/nodeRuns';
+import { sharesUnsavedState } from './unsavedState';
 
 /** Rewinds the record of a task's previous execution in place, and returns what `chooseStartingPoint` asks about it. */
 export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGraph): PreviousRun {
@@ -37,11 +45,6 @@ export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGra
   };
 }
 
-const mentions =
-  (pattern: RegExp) =>
-  ({ parameters }: INode): boolean =>
-    pattern.test(JSON.stringify(parameters));
-
 const BRANCH_KINDS = ['if', 'switch', 'filter'];
 const LOCAL_KINDS = ['stopAndError', 'set', ...BRANCH_KINDS];
 const CODE_KINDS = ['code', 'function', 'functionItem', 'aiTransform'];
@@ -63,13 +66,26 @@ function outdatedBy(
   // A restored If node keeps its old choice, so a branch for later attempts, such as a fallback, would never run.
   const branches = restored.filter((node) => BRANCH_KINDS.includes(kindOf(node)));
   if (branches.some(mentions(READS_ATTEMPT))) return 'attempt_branch';
+  if (sharesUnsavedState(restored, nodesAhead(checkpoint, workflow))) return 'unsaved_state';
   const mayHaveSentUrl = restored.some(mentions(READS_EXECUTION));
   return mayHaveSentUrl && waitsForOldUrl(checkpoint, workflow) ? 'resume_url' : undefined;
 }
 
+/** Returns the nodes that can still run, with their sub-nodes. The search does not go beyond `ends`. */
+function nodesAhead(
+  { record, node }: Checkpoint,
+  workflow: WorkflowGraph,
+  ends?: string[],
+): INode[] {
+  const ahead = nodesAfter(workflow, [node.name, ...pendingNodes(record).next], ends);
+  return workflow.nodes.filter(
+    ({ name, disabled }) =>
+      !disabled && [name, ...rootsOf(workflow, name)].some((one) => ahead.has(one)),
+  );
+}
+
 /** Whether a Wait node that needs a request can be reached without passing a node that reads the new resume URL. */
-function waitsForOldUrl({ record, node }: Checkpoint, workflow: WorkflowGraph): boolean {
+function waitsForOldUrl(checkpoint: Checkpoint, workflow: WorkflowGraph): boolean {
   const renewing = workflow.nodes.filter(mentions(READS_URL)).map(({ name }) => name);
-  const ahead = nodesAfter(workflow, [node.name, ...pendingNodes(record).next], renewing);
-  return workflow.nodes.some((one) => ahead.has(one.name) && waitsForRequest(one));
+  return nodesAhead(checkpoint, workflow, renewing).some(waitsForRequest);
 }

@@ -12,6 +12,12 @@ const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
 export const kindOf = ({ type }: INode): string =>
   N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
 
+/** Returns a test of whether any parameter of a node, including its code and expressions, matches `pattern`. */
+export const mentions =
+  (pattern: RegExp) =>
+  ({ parameters }: INode): boolean =>
+    pattern.test(JSON.stringify(parameters));
+
 /** Returns whether this is a Wait node that a webhook or form request resumes. */
 export const waitsForRequest = (node: INode): boolean =>
   !node.disabled &&

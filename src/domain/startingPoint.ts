@@ -32,6 +32,8 @@ const REASONS = {
   no_failed_node: 'the previous execution did not end at the node whose request failed',
   resume_url: 'an earlier node may have sent the resume URL of the previous execution',
   attempt_branch: 'an earlier node chooses its branch by the attempt',
+  unsaved_state:
+    'later nodes may need static data, a Simple Vector Store or local files, which n8n does not save with an execution',
 } as const;
 
 export type StartReason = keyof typeof REASONS;
@@ -76,7 +78,7 @@ export interface FailedNode {
   /** Whether a budget or a missing slot can have caused its failure. */
   readonly isInterrupted: boolean;
   /** Why the output of the earlier nodes holds only for the previous attempt, if so. */
-  readonly outdatedBy?: 'resume_url' | 'attempt_branch' | undefined;
+  readonly outdatedBy?: 'resume_url' | 'attempt_branch' | 'unsaved_state' | undefined;
 }
 
 /** @param earlier the attempts since the task was sent or replayed, oldest first */

@@ -1,7 +1,15 @@
 import type { Flow } from '../support/shapes';
 import { ai, core } from '../support/shapes/flow';
 import { editAndPublish } from '../support/shapes/publishedShape';
-import { bareAgent, calculator, chatModel, suspend } from '../support/shapes/steps';
+import {
+  bareAgent,
+  calculator,
+  chatModel,
+  insertDocuments,
+  prompt,
+  searchDocuments,
+  suspend,
+} from '../support/shapes/steps';
 import { callerSteps } from './callerWorld';
 import { HAS_ERROR_OUTPUT, post, retrySteps, TASK } from './retrySteps';
 
@@ -117,6 +125,62 @@ describe('a retry starts at the trigger', () => {
     expect(await flow.ended()).toMatchObject({ starts: [reason], effects: { Mail: 3 } });
   });
 
+  const withStaticData = (name: string, code: string) =>
+    core(name, 'code', 2, { jsCode: `const kept = $getWorkflowStaticData('global'); ${code}` });
+  const keep = withStaticData('Keep', `kept.id = ${TASK}.task_id; return { id: kept.id }`);
+
+  test.concurrent(
+    "if a later node reads static data, which may be another task's by then",
+    async () => {
+      const flow = await worker(
+        'static',
+        (made) => [
+          made.append(keep),
+          mailAndStore(503)(made),
+          made.append(withStaticData('Read', 'return { id: kept.id }')),
+        ],
+        { trigger },
+      );
+      await flow.send('a');
+      await reaches('static', 'a', 'retrying');
+      await flow.run('b');
+      await cli('queue', 'retry-now', 'static', 'a');
+      expect(await flow.ended('a')).toMatchObject({
+        result: { id: 'a' },
+        starts: ['unsaved_state'],
+      });
+    },
+  );
+
+  test.concurrent(
+    'if a later node searches a Simple Vector Store, which another worker lacks',
+    async () => {
+      const task = await run('vectors', (made) => {
+        insertDocuments(made);
+        made.append(post(made, 'Store', [503]));
+        const root = made.append(ai('Answer', 'chainRetrievalQa', 1.6, prompt(made)));
+        chatModel(made, root, { vendor: 'completions' });
+        searchDocuments(
+          made,
+          made.attach(ai('Retriever', 'retrieverVectorStore', 1), root, 'ai_retriever'),
+        );
+      });
+      expect(task).toMatchObject({ state: 'done', starts: ['unsaved_state'] });
+    },
+  );
+
+  test.concurrent(
+    'but not if only earlier nodes use static data or fill a vector store',
+    async () => {
+      const task = await run('kept', (made) => [
+        made.append(keep),
+        insertDocuments(made),
+        made.append({ ...post(made, 'Store', [503]), name: 'Last' }),
+      ]);
+      expect(task).toMatchObject({ state: 'done', starts: ['Last'] });
+    },
+  );
+
   test.concurrent('after a replay', async () => {
     const flow = await worker('replayed', mailAndStore(503, 503), { trigger: { maxAttempts: 2 } });
     await flow.run();
@@ -207,13 +271,13 @@ describe('a retried chat reply is in the memory once', () => {
   test.concurrent.each(['trigger', 'failed_node'])(
     'while equal turns of other tasks and agents stay, from the %s',
     async (retryFrom) => {
-      let prompt = '';
+      let asked = '';
       const flow = await worker(
         `equal-${retryFrom}`,
         (made) => {
           for (const send of ['First', 'Second']) {
             const agent = bareAgent(made);
-            chatModel(made, agent, { answer: ({ input }) => ((prompt = input), 'OK') });
+            chatModel(made, agent, { answer: ({ input }) => ((asked = input), 'OK') });
             const session = {
               sessionIdType: 'customKey',
               sessionKey: `={{ ${TASK}.intent }}`,
@@ -228,7 +292,7 @@ describe('a retried chat reply is in the memory once', () => {
       await flow.run('first');
       expect(await flow.run('second')).toMatchObject({ failed_attempts: 2, paid: 4 });
       await flow.run('third', { text: 'Thanks' });
-      expect(prompt.match(/Book a table/g)).toHaveLength(4);
+      expect(asked.match(/Book a table/g)).toHaveLength(4);
     },
   );
 });

@@ -71,6 +71,7 @@ test.each<[StartReason, ...Changes]>([
   ['no_failed_node', [{}], { failed: undefined }],
   ['no_failed_node', [{ obstacle: 'held' }], {}],
   ['resume_url', [{}], { failed: { ...FAILED, outdatedBy: 'resume_url' } }],
+  ['unsaved_state', [{}], { failed: { ...FAILED, outdatedBy: 'unsaved_state' } }],
 ])(
   'an attempt starts at the trigger with the reason %s after %j with the record %j',
   (reason, ...changes) => {
