@@ -10,6 +10,7 @@ import { makeAllCalls } from './completion';
 import { event, events } from './events';
 import { UNAVAILABLE } from './operator';
 import { index, mostly, weighted } from './randomEvents';
+import { settled } from './simulatedProcess';
 import { LEASE_MS, type SimulatedRun, Simulation } from './simulation';
 
 /** The execution of a workflow that sends the same LLM request in each pass of a loop. */
@@ -101,7 +102,8 @@ export class ContinuingSimulation extends Simulation {
   /** Sends the request of one pass. Unless the pass `finishes`, it is the node that fails. */
   async runPass(own: Execution, finishes: boolean): Promise<void> {
     const { token } = own.run;
-    jest.setSystemTime(Date.now() + 1);
+    // A request in the millisecond in which its node starts counts as an earlier node's. This model's clock is real.
+    while (Date.now() <= own.passStartedAt) await settled();
     const names = { exact: `same:${(own.count += 1)}`, similar: '' };
     const { answer } = await readAnswer(this.withRedis, token, names);
     const response = answer ?? `response ${(this.responses += 1)}`;
