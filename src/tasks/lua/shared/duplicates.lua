@@ -132,7 +132,10 @@ local function order_of(key, delivery, task)
   local is_known = id == '' and delivery.seen and not (is_later and delivery.sent ~= '')
     or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
   local is_repeat = same_content and not is_resend(task, delivery, is_known)
-  if is_repeat and (is_known or delivery.replays ~= '') then return nil end
+  -- The next task waits until a reported outcome is processed. If Redis has lost its record of a retry, only that retry
+  -- can process the outcome, so it must not wait behind the next task.
+  local is_needed = delivery.is_delayed and state == 'running' and task.outcome
+  if is_repeat and (is_known or is_needed or delivery.replays ~= '') then return nil end
 
   local rank = not delivery.is_behind and tonumber(string.match(delivery.rank, '^%d+'))
   if is_ahead and not rank then

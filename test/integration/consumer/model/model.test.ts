@@ -335,6 +335,33 @@ describe('a task ends exactly once when', () => {
     },
   );
 
+  test.each([
+    { where: 'another process', process: 2, outcome: { kind: 'complete' } },
+    { where: 'the same process', process: 1, outcome: { kind: 'complete' } },
+    { where: 'another process', process: 2, outcome: LATER },
+  ] as const)(
+    'Redis loses the record of its retry, and the next task with its key waits in $where for the late outcome $outcome.kind',
+    async ({ process, outcome }) => {
+      await expectEachTaskToEnd(async (simulation) => {
+        await simulation.take(0, 1);
+        const before = await simulation.hashOf('a');
+        await simulation.end(failed(), 5);
+        await simulation.restore('a', before);
+        await simulation.report(simulation.run(), outcome);
+        await simulation.notify(false);
+        simulation.publish({ key: 'a', version: 1 }, 'a1');
+        await simulation.take(process, 1);
+        // A redelivered message keeps its place in line, ahead of the retry.
+        simulation.process(process).loseChannel();
+        await simulation.take(process, 9);
+        await simulation.pass(LEASE_MS + 1000);
+        await simulation.take(1, 9);
+        await makeAllCalls(simulation);
+        expect(await simulation.hashOf('a')).not.toHaveProperty('outcome');
+      });
+    },
+  );
+
   test.each([1, 2])(
     'the message for retry %i arrives after Redis has lost its record of that retry',
     async (lost) => {
