@@ -1,7 +1,7 @@
 import { freePort } from '../support/freePort';
 import type { Flow } from '../support/shapes';
 import { ai, core } from '../support/shapes/flow';
-import { bareAgent, call, chatModel, setItem, suspend } from '../support/shapes/steps';
+import { bareAgent, chatModel, setItem, suspend } from '../support/shapes/steps';
 import { until } from '../support/until';
 import { callerSteps } from './callerWorld';
 import { CONTINUES, HAS_ERROR_OUTPUT, post, type retrySteps, TASK, toolOf } from './retrySteps';
@@ -84,54 +84,6 @@ export function testLastErrors({ world, node, worker, run }: ReturnType<typeof r
 
   const failing = (made: Flow, setting: object = CONTINUES) =>
     made.append({ ...post(made, 'Store', [503]), ...setting });
-  const inSub = (made: Flow, setting?: object) => call(made, (inner) => failing(inner, setting));
-  const code = (jsCode: string) => core('Code', 'code', 2, { jsCode });
-
-  test.concurrent.each<[string, (made: Flow) => Promise<void>]>([
-    ['on its regular output', inSub],
-    ['on its error output', (made) => inSub(made, HAS_ERROR_OUTPUT)],
-    ['through another sub-workflow', (made) => call(made, inSub)],
-    ['after a wait of its caller', (made) => (suspend(made), inSub(made))],
-    [
-      'for each item',
-      async (made) => {
-        const id = await made.subWorkflow(failing);
-        made.append(callerSteps(world).callForEach(id));
-      },
-    ],
-    [
-      'as an agent',
-      (made) =>
-        call(made, (inner) =>
-          chatModel(inner, bareAgent(inner, undefined, {}, CONTINUES), {
-            fault: { kind: 'status', status: 500, calls: [1] },
-          }),
-        ),
-    ],
-  ])('the call is retried if a sub-workflow returns only its error %s', async (what, build) => {
-    const task = await run(`sub-${what.replaceAll(' ', '-')}`, (made) => {
-      made.append(post(made, 'Mail'));
-      return build(made);
-    });
-    expect(task).toMatchObject({ state: 'done', starts: ['Call'], effects: { Mail: 1 } });
-    expect(task.result).not.toHaveProperty('error');
-  });
-
-  test.concurrent(
-    "in a batch, a sub-workflow's error fails only the task of its item",
-    async () => {
-      const store = (inner: Flow) =>
-        inner.append({ ...post(inner, 'Store', ['{{ $json.task_id }}']), ...CONTINUES });
-      const flow = await worker('sub-batch', (made) => call(made, store), {
-        trigger: { batchSize: 2, batchWaitMs: 60_000 },
-      });
-      expect(await Promise.all([flow.run('200'), flow.run('404')])).toMatchObject([
-        { state: 'done' },
-        { state: 'dead_lettered', error: expect.stringContaining('404') as string },
-      ]);
-    },
-  );
-
   test.concurrent.each<[string, (made: Flow) => unknown]>([
     ['handled', (made) => made.branch(failing(made, HAS_ERROR_OUTPUT), 1, post(made, 'Log'))],
     [
@@ -149,19 +101,10 @@ export function testLastErrors({ world, node, worker, run }: ReturnType<typeof r
       ],
     ],
     ['data', (made) => setItem(made, { error: 'No such customer' })],
-    ["a sub-workflow's data", (made) => call(made, (inner) => setItem(inner, { error: 'None' }))],
-    [
-      'handled by the caller',
-      (made) => inSub(made).then(() => made.append(code('return $input.all()'))),
-    ],
-    [
-      'passed on by another sub-workflow',
-      (made) => inSub(made).then(() => call(made, (log) => log.append(core('Log', 'noOp', 1)))),
-    ],
     ['in version 3', failing],
   ])('an error that is %s stays a success', async (what, build) => {
     const version = what === 'in version 3' ? 3 : undefined;
-    expect(await run(what.replaceAll(/\W/g, '-'), build, { version })).toMatchObject({
+    expect(await run(what.replaceAll(' ', '-'), build, { version })).toMatchObject({
       state: 'done',
       failed_attempts: 0,
     });

@@ -1,0 +1,4 @@
+import { testCalleeErrors } from './calleeErrorsInBothModes';
+import { retrySteps } from './retrySteps';
+
+testCalleeErrors(retrySteps('queue'));
