@@ -56,6 +56,7 @@ const onlyQuotesErrors = (node: INode): boolean =>
 
 const READS_ATTEMPT = /swarm\W{1,4}(?:last_)?attempt\b/;
 const READS_EXECUTION = /[$_]execution\b|resumeWebhookUrl/;
+const READS_ID = /[$_]execution\.id\b|\$executionId\b/;
 const READS_URL = /[$_](?:execution\.resume|resumeWebhookUrl)/;
 
 function outdatedBy(
@@ -66,7 +67,10 @@ function outdatedBy(
   // A restored If node keeps its old choice, so a branch for later attempts, such as a fallback, would never run.
   const branches = restored.filter((node) => BRANCH_KINDS.includes(kindOf(node)));
   if (branches.some(mentions(READS_ATTEMPT))) return 'attempt_branch';
-  if (sharesUnsavedState(restored, nodesAhead(checkpoint, workflow))) return 'unsaved_state';
+  const ahead = nodesAhead(checkpoint, workflow);
+  if (sharesUnsavedState(restored, ahead)) return 'unsaved_state';
+  // A later node would not find the row, file or chat that an earlier node has stored under the old ID.
+  if ([restored, ahead].every((nodes) => nodes.some(mentions(READS_ID)))) return 'execution_id';
   const mayHaveSentUrl = restored.some(mentions(READS_EXECUTION));
   return mayHaveSentUrl && waitsForOldUrl(checkpoint, workflow) ? 'resume_url' : undefined;
 }

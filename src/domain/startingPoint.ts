@@ -34,6 +34,8 @@ const REASONS = {
   attempt_branch: 'an earlier node chooses its branch by the attempt',
   unsaved_state:
     'later nodes may need static data, a Simple Vector Store or local files, which n8n does not save with an execution',
+  execution_id:
+    "nodes before and after the failure use $execution.id, which differs in each attempt. Use the task's ID instead",
 } as const;
 
 export type StartReason = keyof typeof REASONS;
@@ -78,7 +80,8 @@ export interface FailedNode {
   /** Whether a budget or a missing slot can have caused its failure. */
   readonly isInterrupted: boolean;
   /** Why the output of the earlier nodes holds only for the previous attempt, if so. */
-  readonly outdatedBy?: 'resume_url' | 'attempt_branch' | 'unsaved_state' | undefined;
+  readonly outdatedBy?:
+    'resume_url' | 'attempt_branch' | 'unsaved_state' | 'execution_id' | undefined;
 }
 
 /** @param earlier the attempts since the task was sent or replayed, oldest first */

@@ -181,6 +181,20 @@ describe('a retry starts at the trigger', () => {
     },
   );
 
+  test.concurrent(
+    "if a later node looks for what an earlier one stored under the execution's ID",
+    async () => {
+      const id = '={{ [$execution.id] }}';
+      const flow = await worker('ids', (made) => [
+        made.append(post(made, 'Insert', [], id)),
+        made.append(post(made, 'Update', [503], id)),
+      ]);
+      const { starts } = await flow.run();
+      expect(flow.bodies('Update')).toEqual(flow.bodies('Insert'));
+      expect(starts).toEqual(['execution_id']);
+    },
+  );
+
   test.concurrent('after a replay', async () => {
     const flow = await worker('replayed', mailAndStore(503, 503), { trigger: { maxAttempts: 2 } });
     await flow.run();
