@@ -17,6 +17,9 @@ import { isDetachedCall } from '../internals/lastOutput';
 import { flowIn, pendingNodes, runsIn, type WorkflowGraph } from '../internals/nodeRuns';
 import { sharesUnsavedState } from './unsavedState';
 
+/** The operations that prepare the next node with something that ends with the attempt: a reservation or a lease. */
+const PREPARATIONS = ['waitForCapacity', 'extendLease'];
+
 /** Rewinds the record of a task's previous execution in place, and returns what `chooseStartingPoint` asks about it. */
 export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGraph): PreviousRun {
   const identity = {
@@ -25,12 +28,12 @@ export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGra
   };
   const failed = rewind(record, workflow.nodes);
   if (!failed || onlyQuotesErrors(failed.node)) return identity;
-  // The failed request has used up its reservation, so the retry needs another.
   const checkpoint = rewindToSource(
     failed,
     workflow.nodes,
     ({ name, parameters }) =>
-      parameters.operation === 'waitForCapacity' && targetsOf(workflow, name, true).length === 1,
+      PREPARATIONS.includes(parameters.operation as string) &&
+      targetsOf(workflow, name, true).length === 1,
   );
   const restored = workflow.nodes.filter(({ name }) => runsIn(record, name).length > 0);
   return {

@@ -266,6 +266,15 @@ export function testFailedNode({
     expect(new Set(flow.bodies('Request')).size).toBe(2);
   });
 
+  test.concurrent('a step after Extend Lease gets its longer lease again', async () => {
+    const task = await run('extended', (made) => [
+      made.append(post(made, 'Mail')),
+      made.append(node.task('Extend', 'extendLease')),
+      made.append(post(made, 'Step', [503])),
+    ]);
+    expect(task).toMatchObject({ state: 'done', effects: { Mail: 1 }, starts: ['Extend'] });
+  });
+
   test.concurrent('tasks that fail together each get their own output back', async () => {
     const flow = await worker('together', (made) => [
       made.append(
