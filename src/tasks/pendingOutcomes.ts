@@ -85,10 +85,10 @@ export const takePendingOutcomeScript = luaScript(__dirname, 'takePendingOutcome
  */
 export function serializeWaitingTask(task: Task): string {
   const { delivery, reference, arrivedAt: _here, ...rest } = task;
-  const { task_id, intent } = reference;
+  const { task_id, intent, tenant } = reference;
   return JSON.stringify({
     ...rest,
-    reference: { task_id, intent },
+    reference: { task_id, intent, tenant },
     delivery: { ...delivery, body: delivery.body.toString('base64') },
   });
 }

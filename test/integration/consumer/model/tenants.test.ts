@@ -158,6 +158,20 @@ test.each([
 );
 
 /** Regression tests for bugs that the random cases found. */
+test("a tenant's budget holds its tasks if it rejects a request after a Wait node", async () => {
+  await expectRules({}, async (simulation) => {
+    simulation.send({ tenant: 'acme' });
+    await simulation.work();
+    const [execution] = simulation.running as [Execution];
+    await simulation.end(execution, { kind: 'waiting' });
+    await simulation.work();
+    await simulation.budgets.reject(execution, 'acme', 86_400_000, true);
+    simulation.send({ tenant: 'acme' });
+    await simulation.work();
+    expect(simulation.executions).toHaveLength(1);
+  });
+});
+
 describe('a tenant stays within its limits when', () => {
   test.each([1, 2])(
     'a task is redelivered, and its first execution reports a failure but keeps running (triggers: %i)',
