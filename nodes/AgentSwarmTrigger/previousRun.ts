@@ -17,7 +17,7 @@ import { isDetachedCall } from '../internals/lastOutput';
 import { flowIn, pendingNodes, runsIn, type WorkflowGraph } from '../internals/nodeRuns';
 import { sharesUnsavedState } from './unsavedState';
 
-/** The operations that prepare the next node with something that ends with the attempt: a reservation or a lease. */
+/** Operations that run again if the node after them fails, because their reservation or lease ends with the attempt. */
 const PREPARATIONS = ['waitForCapacity', 'extendLease'];
 
 /** Rewinds the record of a task's previous execution in place, and returns what `chooseStartingPoint` asks about it. */

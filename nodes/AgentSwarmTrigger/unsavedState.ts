@@ -34,15 +34,18 @@ const SIMPLE_VECTOR_STORE: Access = {
 const DISK: Access = {
   writes: anyOf(
     is('readWriteFile', { operation: 'write' }),
-    ...['writeBinaryFile', 'executeCommand'].map((kind) => is(kind)),
+    is('writeBinaryFile'),
+    is('executeCommand'),
   ),
   reads: anyOf(
     is('readWriteFile', { operation: 'read' }),
-    ...['readBinaryFile', 'readBinaryFiles', 'executeCommand'].map((kind) => is(kind)),
+    is('readBinaryFile'),
+    is('readBinaryFiles'),
+    is('executeCommand'),
   ),
 };
 
-/** Returns whether a node that has run may have left data in one of these places for a node that can still run. */
+/** Returns whether one of the nodes that `ran` writes static data, vectors or files that a node `ahead` may read. */
 export const sharesUnsavedState = (ran: readonly INode[], ahead: readonly INode[]): boolean =>
   [STATIC_DATA, SIMPLE_VECTOR_STORE, DISK].some(
     ({ writes, reads }) => ran.some(writes) && ahead.some(reads),

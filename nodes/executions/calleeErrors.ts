@@ -28,7 +28,7 @@ export function tellCallerOfErrors(context: IExecuteFunctions): void {
     const errors = returnedErrorsIn(flow);
     for (const { json, error } of returnedItems(data, nodesOfWorkflow(context))) {
       if (error) errors.set(json, error);
-      // This sub-workflow has received the error of an earlier call, and has handled it.
+      // If this item was the error of an earlier call, this sub-workflow has handled it by passing it through.
       else errors.delete(json);
     }
     storeReturnedErrors(flow, errors);

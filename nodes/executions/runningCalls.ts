@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { afterExecution, executionKey } from '../internals/execution';
 import { waitingCallerOf } from '../internals/executionRecord';
-import { kindOf } from './workflowGraph';
+import { isCall } from '../internals/ownErrors';
 
 /* Lets a sub-workflow find its callers. Maps in memory are enough, because it runs in its caller's process. */
 
@@ -25,7 +25,7 @@ const calls = new Map<string, IExecuteFunctions>();
 
 /** Runs a node, and lets `callingNodeOf` find it meanwhile if it calls a sub-workflow. */
 export async function trackCall<T>(context: IExecuteFunctions, run: () => Promise<T>): Promise<T> {
-  if (kindOf(context.getNode()) !== 'executeWorkflow') return await run();
+  if (!isCall(context.getNode().type)) return await run();
   const execution = context.getExecutionId();
   calls.set(execution, context);
   return await run().finally(() => calls.delete(execution));

@@ -35,12 +35,12 @@ export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
 /** n8n takes an item for an error if it has `error` and no other fields than these. Database nodes add the last two. */
 const ERROR_FIELDS = ['error', 'message', 'details', 'description', 'item'];
 
-/** For the `json` of each item that is the error of a sub-workflow's last node: the objects that describe that error. */
+/** The errors that sub-workflows have returned as items. Maps an item's `json` to the objects that describe its error. */
 export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
 
 const RETURNED = 'agentSwarmReturnedErrors';
 
-/** Reads the list from a flow context. An item's `json` is still its key in a saved record, which keeps shared objects. */
+/** Reads the errors from a flow context. This also works in a saved record, because n8n preserves object identity. */
 export const returnedErrorsIn = (flow: Readonly<Record<string, unknown>> = {}) =>
   new Map(flow[RETURNED] as ReturnedErrors | undefined);
 
