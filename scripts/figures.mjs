@@ -78,7 +78,7 @@ async function main(names) {
     writeFileSync(join(FOLDER, `${bench}.json`), `${JSON.stringify(figures, null, 2)}\n`);
     console.log(`${bench}: ${JSON.stringify(figures.result.ratios ?? figures.result)}`);
   }
-  console.log('Run npm run docs to update docs/background/benchmarks.md.');
+  console.log('Run npm run docs to update docs/reference/benchmarks.md.');
   return 0;
 }
 

@@ -28,7 +28,7 @@ x-n8n:
     # Allowlist of URL prefixes for task callbacks, such as https://shop.example.com/
     AGENT_SWARM_CALLBACK_URLS: ${AGENT_SWARM_CALLBACK_URLS:-}
     AGENT_SWARM_CALLBACK_SECRET: ${AGENT_SWARM_CALLBACK_SECRET:-}
-    # JSON with the allowlist and secret of individual API clients: see docs/guides/callbacks.md.
+    # JSON with the allowlist and secret of individual API clients: see docs/reference/behaviour/callbacks.md.
     AGENT_SWARM_CALLBACK_CLIENTS: ${AGENT_SWARM_CALLBACK_CLIENTS:-}
     # n8n 3 needs this variable to load the package. n8n 2 loads the package by default.
     N8N_UNVERIFIED_PACKAGES_ENABLED: 'true'

@@ -2,7 +2,7 @@
 #
 # Adjust these values:
 #   n8n, n8n-worker        namespace and Deployment of the workers, everywhere below
-#   maxReplicaCount        as many workers as your rate limit can serve: docs/operations/scaling.md
+#   maxReplicaCount        as many workers as your rate limit can serve: docs/guides/scaling.md
 #   '10'                   every occurrence: concurrent executions per worker (--concurrency; n8n's default is 10)
 #   vhostName, queueName   virtual host and queue of the tasks; replace only "documents" in the expression
 #   bull                   n8n's QUEUE_BULL_PREFIX; databaseIndex is QUEUE_BULL_REDIS_DB, enableTLS is QUEUE_BULL_REDIS_TLS

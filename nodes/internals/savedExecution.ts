@@ -29,7 +29,7 @@ export type SavedExecution =
 
 /**
  * Reads the state of an execution that was suspended at a Wait node. Its saved record is the only source that works in
- * every n8n version (docs/background/design.md#how-an-execution-ends). If n8n deletes only successful executions, or
+ * every n8n version (docs/development/design.md#how-an-execution-ends). If n8n deletes only successful executions, or
  * only failed ones, a missing record also reveals the outcome.
  */
 export async function readSavedExecution(

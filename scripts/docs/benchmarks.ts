@@ -8,7 +8,7 @@ import type { Section } from './figures/section';
 import * as throughput from './figures/throughput';
 import { withGenerated } from './generatedPart';
 
-const PAGE = 'background/benchmarks.md';
+const PAGE = 'reference/benchmarks.md';
 const README = '../README.md';
 
 const sections = (all: AllMeasured): Section[] => [

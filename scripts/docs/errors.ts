@@ -8,11 +8,11 @@ const TITLES: Readonly<Record<Refusal, string>> = {
   too_large: 'Request too large',
 };
 
-/** Renders docs/background/guarantees.md with its list of recognised provider errors. */
+/** Renders docs/reference/behaviour/guarantees.md with its list of recognised provider errors. */
 export function renderGuarantees(): string {
   const refusals = Object.entries(TITLES).map(([refusal, title]) => {
     const rules = REFUSAL_RULES.filter((rule) => rule.refusal === refusal);
     return `### ${title}\n\n${rules.map(({ example }) => `- ${example}`).join('\n')}`;
   });
-  return withGenerated('background/guarantees.md', refusals.join('\n\n'));
+  return withGenerated('reference/behaviour/guarantees.md', refusals.join('\n\n'));
 }

@@ -19,8 +19,8 @@ export function renderPages(): Map<string, string> {
     ...renderNodePages(),
     ['reference/credentials.md', renderCredentials()],
     ['reference/cli.md', renderCli()],
-    ['background/guarantees.md', renderGuarantees()],
-    ['operations/monitoring.md', renderMonitoring()],
+    ['reference/behaviour/guarantees.md', renderGuarantees()],
+    ['reference/operations/alerts.md', renderMonitoring()],
     ['reference/licences.md', renderLicences()],
     ...renderBenchmarks(),
   ]);

@@ -18,5 +18,5 @@ export function renderMonitoring(): string {
     'Metric',
     'Doctor check',
   ];
-  return withGenerated('operations/monitoring.md', table(header, rows));
+  return withGenerated('reference/operations/alerts.md', table(header, rows));
 }

@@ -19,7 +19,7 @@
  * - If the end of the execution is reported several times, the first report wins.
  * - A timeout counts as a failure, unless a success arrives later.
  *
- * `reportOutcome.lua` applies these rules. docs/background/design.md#how-an-execution-ends has the reasons.
+ * `reportOutcome.lua` applies these rules. docs/development/design.md#how-an-execution-ends has the reasons.
  */
 
 import { z } from 'zod/v4';

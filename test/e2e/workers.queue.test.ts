@@ -23,7 +23,7 @@ import { publish } from '../support/workflowNodes';
  * How many seconds the restart test waits while executions are running. It waits once while the main process is down,
  * and once after the last restart. Each wait is longer than two lease durations.
  *
- * To reproduce the scenario in docs/background/guarantees.md, set `AGENT_SWARM_RUN_SECONDS=180`. Setting this variable
+ * To reproduce the scenario in docs/reference/behaviour/guarantees.md, set `AGENT_SWARM_RUN_SECONDS=180`. Setting this variable
  * also selects the default lease duration.
  */
 const RUN_SECONDS = Number(process.env.AGENT_SWARM_RUN_SECONDS ?? 12);

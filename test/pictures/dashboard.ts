@@ -14,7 +14,7 @@ import { startRedis } from '../support/redis';
 const IMAGES = join(__dirname, '../../docs/images');
 const SCREENS = ['swarm', 'overview', 'tasks-retrying', 'task', 'costs'];
 
-/** Captures the screenshots for docs/operations/dashboard.md. */
+/** Captures the screenshots for docs/reference/operations/dashboard.md. */
 export async function drawDashboard(): Promise<void> {
   const running = await startOwning(async ({ own, onStop, stop }) => {
     const [rabbit, redisServer] = await Promise.all([own(startRabbitMq()), own(startRedis())]);

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 const ROOT = resolve(__dirname, '../..');
 
 /** The paths of all documentation files, relative to the repository root. */
-export const PAGES = ['', 'docs/'].flatMap((folder) =>
+export const PAGES = ['', 'docs/', 'examples/'].flatMap((folder) =>
   readdirSync(join(ROOT, folder), { recursive: folder !== '', encoding: 'utf8' })
     .filter((file) => file.endsWith('.md'))
     .map((file) => folder + file),

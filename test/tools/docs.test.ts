@@ -137,10 +137,10 @@ const doctor = readdirSync(join(ROOT, 'src/cli/doctor'))
 
 test.each<[what: string, page: string, names: readonly string[]]>([
   ['reasons of dead letters', 'docs/reference/formats.md', matchesIn(reasons, /'(\w+)'/g)],
-  ['metrics', 'docs/operations/monitoring.md', metricNames()],
+  ['metrics', 'docs/reference/operations/alerts.md', metricNames()],
   [
     'checks',
-    'docs/operations/troubleshooting.md',
+    'docs/guides/troubleshooting.md',
     matchesIn(doctor, /(?:'|level),\s+'([a-z0-9]+_\w+)',/g),
   ],
 ])('the manual explains all %s on the page %s', (_what, page, names) => {

@@ -156,7 +156,7 @@ describe('the HTTP API reference', () => {
   });
 
   test('every example client configuration in the reference and the HTTP server guide is valid', () => {
-    const blocks = fencedBlocks(page + textOf('docs/guides/http-server.md'), 'json');
+    const blocks = fencedBlocks(page + textOf('docs/guides/other-applications.md'), 'json');
     const files = blocks.filter((block) => block.includes('"clients"'));
     expect(files).not.toEqual([]);
     for (const file of files)

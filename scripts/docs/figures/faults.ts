@@ -45,7 +45,7 @@ export function faults(own: Results['chaos'], builtin: Results['chaosBuiltin']):
         ['Repeated LLM requests', own.llm_calls_twice, builtin.llm_calls_twice],
       ),
       "The repeats of n8n's trigger are not all caused by the faults. It does not deduplicate, and it requeues a failed message immediately, so permanently failing tasks loop for the whole run.",
-      'The next table shows the time from the end of each fault to the next execution, and the repeats that the fault caused with Agent Swarm Trigger. [Delivery guarantees](guarantees.md) explains them.',
+      'The next table shows the time from the end of each fault to the next execution, and the repeats that the fault caused with Agent Swarm Trigger. [Delivery guarantees](behaviour/guarantees.md) explains them.',
       table(
         [
           'Fault',

@@ -18,7 +18,7 @@ export const tenants = ({ settings, ...runs }: Results['tenants']): Section => (
   title: 'Tenant backlogs',
   sources: ['tenants'],
   paragraphs: [
-    `The engine runs without n8n, with a prefetch of ${settings.prefetch} and a limit of two parallel tasks per tenant. A large tenant's backlog is in the queue when the trigger starts, and the trigger moves it to a [spill lane](../guides/tenants.md). A small tenant then sends ten tasks. Slowdown is their duration divided by their duration on an empty queue.`,
+    `The engine runs without n8n, with a prefetch of ${settings.prefetch} and a limit of two parallel tasks per tenant. A large tenant's backlog is in the queue when the trigger starts, and the trigger moves it to a [spill lane](behaviour/tenants.md). A small tenant then sends ten tasks. Slowdown is their duration divided by their duration on an empty queue.`,
     table(
       [
         'Backlog',

@@ -6,7 +6,7 @@ export const emptyWorkflow = ({ rates, settings }: Results['host']): Section => 
   sources: ['host'],
   paragraphs: [
     `One n8n in regular mode (SQLite) drains a full queue into a No Operation node. Both triggers use a prefetch of ${settings.prefetch} and acknowledge after the execution; Agent Swarm Trigger also deduplicates. The rates are medians of ${settings.rounds} rounds.`,
-    `With one task per execution, Agent Swarm Trigger reaches ${(rates.batch1 / rates.builtin).toFixed(2)} times the rate of n8n's RabbitMQ Trigger. The large gains come from [batches](../guides/batches.md), which spread n8n's cost per execution over many tasks.`,
+    `With one task per execution, Agent Swarm Trigger reaches ${(rates.batch1 / rates.builtin).toFixed(2)} times the rate of n8n's RabbitMQ Trigger. The large gains come from [batches](behaviour/batches.md), which spread n8n's cost per execution over many tasks.`,
   ],
   chart: {
     title: 'Tasks per second, empty workflow',

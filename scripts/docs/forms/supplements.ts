@@ -7,10 +7,10 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   initialLimits:
     'It has the same fields as **Limits** in [that operation](agent-swarm.md#rate-limit-create-or-update).',
   joinQueue: 'Required outside a task.',
-  maxCostPerTask: 'See [Budgets in batches](../../guides/costs.md#budgets-in-batches).',
+  maxCostPerTask: 'See [Budgets in batches](../behaviour/budgets.md#budgets-in-batches).',
   maxQueueLength: QUEUE_ONLY,
   meterRequests:
-    'Metering is [interrupted in sub-workflows and after long waits](../../guides/metering.md#sub-workflows-and-wait-nodes).',
+    'Metering is [interrupted in sub-workflows and after long waits](../behaviour/metering.md#sub-workflows-and-wait-nodes).',
   notBefore: QUEUE_ONLY,
   rabbitMqHosts: 'Leave it empty to [use Redis only](#use-redis-only).',
   rabbitMqPassword: 'Password of the RabbitMQ user.',

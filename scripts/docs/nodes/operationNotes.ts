@@ -10,13 +10,13 @@ interface OperationNotes {
   readonly sharesFieldsWith?: string;
 }
 
-const see = (title: string, page: string) => `See [${title}](../../guides/${page}.md).`;
+const see = (title: string, page: string) => `See [${title}](../behaviour/${page}.md).`;
 
 const DEAD_LETTERS = see('Dead letters', 'dead-letters');
 const FAN_OUT = see('Fan out and join', 'fan-out-and-join');
-const MANAGE_TASKS = see('Manage tasks', 'manage-tasks');
+const MANAGE_TASKS = see('Manage tasks', 'scheduling-and-lookup');
 const PAUSE = see('Pause and retry', 'pause-and-retry');
-const PAYLOADS = see('References and files', 'references-and-files');
+const PAYLOADS = see('References and files', 'payloads');
 const RATE_LIMITS = see('Rate limits', 'rate-limits');
 const RETRIES = see('Retries', 'retries');
 
@@ -28,14 +28,14 @@ const LIKE_COMPLETE = `${PASSES_THROUGH} [Task: Complete](#task-complete) explai
 export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'task/dispatch': {
     usage:
-      'A dispatched task does not inherit the tenant of the current task. With **Deduplicate By** set to Content, each manual, scheduled, form or chat execution runs its tasks again. See [Send tasks](../../guides/send-tasks.md) and [Deduplication](../../guides/deduplication.md).',
+      'A dispatched task does not inherit the tenant of the current task. With **Deduplicate By** set to Content, each manual, scheduled, form or chat execution runs its tasks again. See [Send tasks](../behaviour/sending.md) and [Deduplication](../behaviour/deduplication.md).',
     output:
       'One item per task. `key` is its idempotency key. Where they apply, the item also has `duplicate: true` (Dispatch recognised a duplicate, which the trigger will skip), `due_at` (the end of a delay), `claim` (large data was stored in Redis) and `fingerprint` (a hash of the content, if you chose the key). For an exchange, `exchange` and `routing_key` replace `queue`, and only duplicates among the input items are flagged.',
   },
   'task/get': {
     usage: MANAGE_TASKS,
     output:
-      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../../guides/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
+      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
   },
   'task/cancel': {
     usage: see('Cancel tasks', 'cancel'),
@@ -44,7 +44,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   },
   'task/complete': {
     usage: `A successful execution completes its task anyway, unless a node has reported another outcome. Use this operation to complete it earlier, or to choose the result. It overrides an earlier Fail, Retry Later or Dead-Letter, but does not remove a dead letter that was already published. ${RETRIES}`,
-    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`result_omitted\` says why the result [could not be stored](../../guides/fan-out-and-join.md#missing-results). \`test\` is true in a test in the editor, which records nothing.`,
+    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`result_omitted\` says why the result [could not be stored](../behaviour/fan-out-and-join.md#missing-results). \`test\` is true in a test in the editor, which records nothing.`,
   },
   'task/fail': {
     usage: `Connect it to the error output of a node, because n8n counts an execution with a handled error as successful. ${RETRIES}`,
@@ -93,7 +93,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/replay': {
     usage: DEAD_LETTERS,
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../guides/dead-letters.md#replaying-a-subtask). If there are any, `superseded` counts updates that a newer task has overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../behaviour/dead-letters.md#replaying-a-subtask). If there are any, `superseded` counts updates that a newer task has overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {

@@ -1,5 +1,5 @@
 -- Decides for a batch of deliveries whether each may run its task, and grants the leases. The deduplication rules are
--- in docs/background/design.md#which-messages-are-the-same-task.
+-- in docs/development/design.md#which-messages-are-the-same-task.
 --
 -- KEY.tasks: the task hash of each delivery, all with the same hash tag
 -- ARG.windowMs: the deduplication window

@@ -83,7 +83,7 @@ test('a delayed message of normal priority is not starved by high-priority messa
 });
 
 test('delayed messages survive a crash of RabbitMQ', async () => {
-  // Shorten the confirm timeout, as docs/background/guarantees.md recommends. With the default, a message that becomes
+  // Shorten the confirm timeout, as docs/reference/behaviour/guarantees.md recommends. With the default, a message that becomes
   // due while RabbitMQ is starting is delayed by minutes.
   const settings = { dead_letter_worker_publisher_confirm_timeout: 500 };
   const rabbit = await startRabbitMq({ settings });
@@ -93,7 +93,7 @@ test('delayed messages survive a crash of RabbitMQ', async () => {
     const before = await connect(rabbit.url);
     before.on('error', () => undefined);
     // Pass one message through the delay queues first, because RabbitMQ 3.10 loses a queue that was declared just
-    // before a crash (docs/background/design.md#queues).
+    // before a crash (docs/development/design.md#queues).
     const first = await connect(rabbit.url);
     const through = takeDelayed(first, 'warm', 1);
     await publishDelayed(before, 'warm', [1500]);

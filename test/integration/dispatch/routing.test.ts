@@ -6,7 +6,10 @@ import { dispatchAll } from '../../support/dispatchAll';
 import { integrationCtl } from '../../support/integrationServers';
 import { type RunningConsumer, TestHost, worldForEachTest } from '../../support/world';
 
-const DOCS = readFileSync(join(__dirname, '../../../docs/guides/manage-tasks.md'), 'utf8');
+const DOCS = readFileSync(
+  join(__dirname, '../../../docs/reference/behaviour/scheduling-and-lookup.md'),
+  'utf8',
+);
 
 const world = worldForEachTest();
 
@@ -62,7 +65,7 @@ test('a fanout exchange creates an independent task in each queue, and a failure
   expect(await world.keys.tasks()).toHaveLength(3);
 });
 
-test('the policy in docs/guides/manage-tasks.md dead-letters tasks that wait for too long', async () => {
+test('the policy in docs/reference/behaviour/scheduling-and-lookup.md dead-letters tasks that wait for too long', async () => {
   const declared = await world.consume({ queue: 'pages' });
   await declared.close();
   const [, name = '', pattern = '', definition = '', ...rest] =

@@ -24,7 +24,7 @@ const QUEUE = 'documents';
  * Searches a documentation page for lines that start with `command`. Returns the arguments on each line, with their
  * single quotes removed.
  */
-function documented(command: string, page = 'operations/servers.md'): string[][] {
+function documented(command: string, page = 'reference/operations/servers.md'): string[][] {
   const text = readFileSync(join(__dirname, '../../../docs', page), 'utf8');
   const lines = text.split('\n').filter((line) => line.startsWith(command));
   return lines.map((line) =>
@@ -107,7 +107,7 @@ async function expectTasksToRun(mode: 'declare' | 'verify'): Promise<void> {
   await running.close();
 }
 
-test('the permissions in docs/operations/servers.md are enough for a trigger', async () => {
+test('the permissions in docs/reference/operations/servers.md are enough for a trigger', async () => {
   await grant(DECLARE);
   await expectTasksToRun('declare');
 });
@@ -159,10 +159,10 @@ test('with the documented Redis ACL, doctor runs the permitted checks and report
   });
 });
 
-test('the policy in docs/guides/migrating.md applies to a queue declared by another application', async () => {
+test('the policy in docs/reference/operations/migrating.md applies to a queue declared by another application', async () => {
   const { vhost } = world.broker;
   await world.plain.declare(QUEUE);
-  const [policy = []] = documented('rabbitmqctl set_policy', 'guides/migrating.md');
+  const [policy = []] = documented('rabbitmqctl set_policy', 'reference/operations/migrating.md');
   await integrationCtl('set_policy', '-p', vhost, ...policy);
   const columns = ['name', 'policy', '--no-table-headers'];
   const queues = await integrationCtl('list_queues', '-p', vhost, ...columns);

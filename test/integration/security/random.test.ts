@@ -21,7 +21,7 @@ import { startConsumer, TestHost } from '../../support/world';
 
 /**
  * The fuzzed messages use a fixed seed by default. `RANDOM_SECONDS=600` fuzzes for that long with a new seed (see
- * docs/background/benchmarks.md).
+ * docs/reference/benchmarks.md).
  */
 const { RANDOM_SECONDS, RANDOM_SEED = RANDOM_SECONDS ? Date.now() % 1_000_000 : 1 } = process.env;
 const SECONDS = Number(RANDOM_SECONDS ?? 10);

@@ -95,9 +95,9 @@ describe.each(readdirSync(FOLDER).filter((file) => file.endsWith('.json')))(
       for (const { node } of targets) expect(names).toContain(node);
     });
 
-    it('is linked from the examples guide', () => {
-      const list = readFileSync(join(FOLDER, '../docs/guides/examples.md'), 'utf8');
-      expect(list).toContain(`](../../examples/${file})`);
+    it('is linked from the list of examples', () => {
+      const list = readFileSync(join(FOLDER, 'README.md'), 'utf8');
+      expect(list).toContain(`](${file})`);
     });
 
     it('contains no credentials', async () => {

@@ -3,7 +3,7 @@
 --
 -- The typical length is the 60th percentile. Tokens are reserved when a request starts, but the provider counts them
 -- only when it ends. Reserving early leaves spare capacity at the provider, which covers the longer responses
--- (docs/background/design.md#rate-limits).
+-- (docs/development/design.md#rate-limits).
 --
 -- Lengths are kept in a logarithmic histogram. Each bin is 10 % wider than the last, so 100 bins cover 14,000 tokens.
 -- At 512 samples all counts are halved, so that recent samples dominate.

@@ -25,7 +25,7 @@
 -- - `newest`: the start time of the newest request that corrected the copy
 -- - `ends`: when the provider's window resets
 --
--- Strict rate limits do not use the copies. See docs/background/design.md#rate-limits.
+-- Strict rate limits do not use the copies. See docs/development/design.md#rate-limits.
 
 -- The fraction of a provider's limit that is left unused as a safety margin: 20 % for a token bucket, 1 % for a fixed
 -- window. The larger margin costs no throughput, because a bucket keeps refilling at the same rate.

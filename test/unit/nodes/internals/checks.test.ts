@@ -123,7 +123,7 @@ test('a saved execution in an unknown format is reported, and not taken for a su
 });
 
 test('the manual lists every n8n internal that is checked at run time', () => {
-  const [checked = ''] = textOf('docs/background/n8n-internals.md').split('## Not checked');
+  const [checked = ''] = textOf('docs/development/n8n-internals.md').split('## Not checked');
   const listed = checked.match(/(?<=^\| `)\w+(?=`)/gm);
   expect(listed).toEqual(Object.keys(INTERNALS));
 });
