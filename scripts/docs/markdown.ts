@@ -9,13 +9,13 @@ export const fenced = (language: string, text: string): string =>
 export const blocks = (...parts: (string | false | undefined)[]): string =>
   parts.filter(Boolean).join('\n\n');
 
-/** A link to a heading on the same page, with GitHub's anchor. */
-export function linkToHeading(heading: string, text = heading): string {
+/** A link to a heading with GitHub's anchor. Without `page`, the heading is on the same page. */
+export function linkToHeading(heading: string, text = heading, page = ''): string {
   const anchor = heading
     .toLowerCase()
     .replace(/[^\w -]/g, '')
     .replaceAll(' ', '-');
-  return `[${text}](#${anchor})`;
+  return `[${text}](${page}#${anchor})`;
 }
 
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {

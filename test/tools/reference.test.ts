@@ -69,14 +69,20 @@ describe('the node reference', () => {
     );
   });
 
-  test.each([...NODE_PAGES])('lists every field and an example output in %s', (file, node) => {
+  const withoutOperations = [...NODE_PAGES].filter(
+    ([, { name }]) => name !== agentSwarmDescription.name,
+  );
+
+  test.each(withoutOperations)('lists every field and an example output in %s', (file, node) => {
     expect(missingIn(textOf(`docs/${file}`), [...boldPathsOf(node.properties), '```json'])).toEqual(
       [],
     );
   });
 
   test.each(operations)('lists every field and an example output under %s', (title, fields) => {
-    const section = sectionOf(textOf('docs/reference/nodes/agent-swarm.md'), title);
+    const index = textOf('docs/reference/nodes/agent-swarm.md');
+    const [page] = matchesIn(index, new RegExp(`\\[${title}\\]\\((.+?)#`, 'g'));
+    const section = sectionOf(textOf(`docs/reference/nodes/${page}`), title);
     const own = fields.filter(
       ({ name }) => !['resource', 'operation', 'toolDescription'].includes(name),
     );

@@ -4,8 +4,7 @@ const QUEUE_ONLY = 'Not supported when **Destination** is Exchange.';
 export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   children: 'The worker also receives a string entry as `data.text`.',
   delaySeconds: QUEUE_ONLY,
-  initialLimits:
-    'It has the same fields as **Limits** in [that operation](agent-swarm.md#rate-limit-create-or-update).',
+  initialLimits: 'It has the same fields as **Limits** in that operation.',
   joinQueue: 'Required outside a task.',
   maxCostPerTask: 'See [Budgets in batches](../behaviour/budgets.md#budgets-in-batches).',
   maxQueueLength: QUEUE_ONLY,

@@ -8,7 +8,7 @@ import { runInParallelDescription } from '../../../nodes/RunInParallel/descripti
 import { fieldsIn, NEWEST_VERSION } from '../../../test/support/nodeVersions';
 import { withGenerated } from '../generatedPart';
 import { renderNode } from './nodePage';
-import { renderOperations } from './operationsPage';
+import { renderOperationPages } from './operationsPage';
 
 const newest = (node: INodeTypeDescription): INodeTypeDescription => ({
   ...node,
@@ -25,8 +25,11 @@ export const NODE_PAGES: ReadonlyMap<string, INodeTypeDescription> = new Map([
 ]);
 
 export function renderNodePages(): [file: string, text: string][] {
-  return [...NODE_PAGES].map(([file, node]) => {
-    const render = node.name === agentSwarmDescription.name ? renderOperations : renderNode;
-    return [file, withGenerated(file, render(node))];
-  });
+  return [...NODE_PAGES]
+    .flatMap(([file, node]): [string, string][] =>
+      node.name === agentSwarmDescription.name
+        ? renderOperationPages(file, node)
+        : [[file, renderNode(node)]],
+    )
+    .map(([file, text]) => [file, withGenerated(file, text)]);
 }

@@ -10,7 +10,7 @@ interface OperationNotes {
   readonly sharesFieldsWith?: string;
 }
 
-const see = (title: string, page: string) => `See [${title}](../behaviour/${page}.md).`;
+const see = (title: string, page: string) => `See [${title}](../../behaviour/${page}.md).`;
 
 const DEAD_LETTERS = see('Dead letters', 'dead-letters');
 const FAN_OUT = see('Fan out and join', 'fan-out-and-join');
@@ -28,14 +28,14 @@ const LIKE_COMPLETE = `${PASSES_THROUGH} [Task: Complete](#task-complete) explai
 export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'task/dispatch': {
     usage:
-      'A dispatched task does not inherit the tenant of the current task. With **Deduplicate By** set to Content, each manual, scheduled, form or chat execution runs its tasks again. See [Send tasks](../behaviour/sending.md) and [Deduplication](../behaviour/deduplication.md).',
+      'A dispatched task does not inherit the tenant of the current task. With **Deduplicate By** set to Content, each manual, scheduled, form or chat execution runs its tasks again. See [Send tasks](../../behaviour/sending.md) and [Deduplication](../../behaviour/deduplication.md).',
     output:
       'One item per task. `key` is its idempotency key. Where they apply, the item also has `duplicate: true` (Dispatch recognised a duplicate, which the trigger will skip), `due_at` (the end of a delay), `claim` (large data was stored in Redis) and `fingerprint` (a hash of the content, if you chose the key). For an exchange, `exchange` and `routing_key` replace `queue`, and only duplicates among the input items are flagged.',
   },
   'task/get': {
     usage: MANAGE_TASKS,
     output:
-      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
+      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
   },
   'task/cancel': {
     usage: see('Cancel tasks', 'cancel'),
@@ -44,7 +44,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   },
   'task/complete': {
     usage: `A successful execution completes its task anyway, unless a node has reported another outcome. Use this operation to complete it earlier, or to choose the result. It overrides an earlier Fail, Retry Later or Dead-Letter, but does not remove a dead letter that was already published. ${RETRIES}`,
-    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`result_omitted\` says why the result [could not be stored](../behaviour/fan-out-and-join.md#missing-results). \`test\` is true in a test in the editor, which records nothing.`,
+    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`result_omitted\` says why the result [could not be stored](../../behaviour/fan-out-and-join.md#missing-results). \`test\` is true in a test in the editor, which records nothing.`,
   },
   'task/fail': {
     usage: `Connect it to the error output of a node, because n8n counts an execution with a handled error as successful. ${RETRIES}`,
@@ -93,13 +93,13 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/replay': {
     usage: DEAD_LETTERS,
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../behaviour/dead-letters.md#replaying-a-subtask). If there are any, `superseded` counts updates that a newer task has overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../behaviour/dead-letters.md#replaying-a-subtask). If there are any, `superseded` counts updates that a newer task has overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {
     usage: `The node fails if the ID does not exist. ${DEAD_LETTERS}`,
     output:
-      '`cause` is the text by which similar failures are grouped. `body` is the decoded message, `body_is` its format and `bytes` its size. The example shows only two of the headers. [Formats](../formats.md) explains the reasons and headers.',
+      '`cause` is the text by which similar failures are grouped. `body` is the decoded message, `body_is` its format and `bytes` its size. The example shows only two of the headers. [Formats](../../formats.md) explains the reasons and headers.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/discard': {
@@ -139,7 +139,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'group/get': {
     usage: FAN_OUT,
     output:
-      'One item per task, with the [fields of Run in Parallel](run-in-parallel.md#output) except `data`. A task that ended after the group had closed has `late: true`.',
+      'One item per task, with the [fields of Run in Parallel](../run-in-parallel.md#output) except `data`. A task that ended after the group had closed has `late: true`.',
     counts:
       '`state` is `opening`, `open`, `closed` or `unknown`, and `closed_by` says why the group closed. `late` counts tasks that ended afterwards.',
   },

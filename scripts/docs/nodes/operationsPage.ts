@@ -1,3 +1,5 @@
+import { posix } from 'node:path';
+
 import type { INodeTypeDescription } from 'n8n-workflow';
 
 import { fieldRow, fieldTable, isGroup } from '../forms/fieldTable';
@@ -7,23 +9,40 @@ import { exampleOutput } from './examples';
 import { OPERATION_NOTES } from './operationNotes';
 import { type Operation, operationsOf } from './operations';
 
-/** Renders an index of a node's operations, followed by a section for each operation. */
-export function renderOperations(node: INodeTypeDescription): string {
-  const operations = operationsOf(node);
-  const index = operations.map(({ id, title, description }) => [
-    linkToHeading(title),
+/** Renders the index of a node's operations into `file`, and a page for each resource into the folder of that name. */
+export function renderOperationPages(
+  file: string,
+  node: INodeTypeDescription,
+): [file: string, text: string][] {
+  const all = operationsOf(node);
+  const resources = [...new Set(all.map(({ resource }) => resource))].map((name) => ({
+    name,
+    page: `${posix.basename(file, '.md')}/${name.toLowerCase().replaceAll(' ', '-')}.md`,
+    operations: all.filter(({ resource }) => resource === name),
+  }));
+  const index = resources.flatMap(({ name, page, operations }) => [
+    `## ${name}`,
+    renderIndex(operations, page),
+  ]);
+  return [
+    [file, blocks(...index)],
+    ...resources.map(({ page, operations }): [string, string] => [
+      posix.join(posix.dirname(file), page),
+      blocks(
+        'See [how to read the field tables](../../values.md#how-to-read-the-field-tables).',
+        ...operations.map((operation) => renderOperation(operation, operations)),
+      ),
+    ]),
+  ];
+}
+
+function renderIndex(operations: readonly Operation[], page: string): string {
+  const rows = operations.map(({ id, title, description }) => [
+    linkToHeading(title, title, page),
     sentence(description),
     id.split('/').map(code).join(', '),
   ]);
-  const sections = operations.flatMap((operation, at) => [
-    operation.resource !== operations[at - 1]?.resource && `## ${operation.resource}`,
-    renderOperation(operation, operations),
-  ]);
-  return blocks(
-    '## Operations',
-    table(['Operation', 'Purpose', '`resource`, `operation`'], index),
-    ...sections,
-  );
+  return table(['Operation', 'Purpose', '`resource`, `operation`'], rows);
 }
 
 function renderOperation(operation: Operation, all: readonly Operation[]): string {
@@ -32,7 +51,7 @@ function renderOperation(operation: Operation, all: readonly Operation[]): strin
   if (!notes) throw new Error(`${id} has no entry in operationNotes.ts`);
   const similar = all.find((other) => other.id === notes.sharesFieldsWith);
   return blocks(
-    `### ${title}`,
+    `## ${title}`,
     `${sentence(description)} ${notes.usage}`,
     renderFields(operation, similar),
     `${bold('Output.')} ${notes.output}`,
