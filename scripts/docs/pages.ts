@@ -3,8 +3,10 @@ import { renderCli } from './cli';
 import { renderCredentials } from './credentials';
 import { renderGuarantees } from './errors';
 import { renderLicences } from './licences';
+import { renderMetrics } from './monitoring/metrics';
+import { renderAlerts, renderDoctor } from './monitoring/problems';
+import { renderTraces } from './monitoring/traces';
 import { renderNodePages } from './nodes/nodePages';
-import { renderMonitoring } from './problems';
 
 /** Text that a template produces for a missing value. */
 const MISSING_VALUE = /^.*(\bundefined\b|\bNaN\b|\[object Object\]).*$/m;
@@ -20,7 +22,10 @@ export function renderPages(): Map<string, string> {
     ['reference/credentials.md', renderCredentials()],
     ['reference/cli.md', renderCli()],
     ['reference/behaviour/guarantees.md', renderGuarantees()],
-    ['reference/operations/alerts.md', renderMonitoring()],
+    ['reference/operations/alerts.md', renderAlerts()],
+    ['reference/operations/doctor.md', renderDoctor()],
+    ['reference/operations/metrics.md', renderMetrics()],
+    ['reference/operations/traces.md', renderTraces()],
     ['reference/licences.md', renderLicences()],
     ...renderBenchmarks(),
   ]);

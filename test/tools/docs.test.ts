@@ -6,7 +6,6 @@ import { agentSwarm } from '../../src/cli/program';
 import { referenceSchema } from '../../src/domain/reference';
 import { anchorsIn, fencedBlocks } from '../support/markdown';
 import { PAGES, textOf } from '../support/pages';
-import { metricNames } from '../support/promisedNames';
 
 const ROOT = join(__dirname, '../..');
 const { scripts, name, version } = JSON.parse(textOf('package.json')) as {
@@ -130,23 +129,12 @@ test.each(['src', 'nodes', 'credentials', 'scripts', 'examples', 'test'])(
   },
 );
 
-const [, reasons = ''] = /export type Reason =([^;]+);/.exec(textOf('src/domain/task.ts')) ?? [];
-const doctor = readdirSync(join(ROOT, 'src/cli/doctor'))
-  .map((file) => textOf(`src/cli/doctor/${file}`))
-  .join('\n');
-
-test.each<[what: string, page: string, names: readonly string[]]>([
-  ['reasons of dead letters', 'docs/reference/formats.md', matchesIn(reasons, /'(\w+)'/g)],
-  ['metrics', 'docs/reference/operations/alerts.md', metricNames()],
-  [
-    'checks',
-    'docs/guides/troubleshooting.md',
-    matchesIn(doctor, /(?:'|level),\s+'([a-z0-9]+_\w+)',/g),
-  ],
-])('the manual explains all %s on the page %s', (_what, page, names) => {
-  expect(names.length).toBeGreaterThan(5);
-  const text = textOf(page).replaceAll('`agent_swarm_', '`');
-  expect(names.filter((name) => !text.includes(`\`${name}\``))).toEqual([]);
+test('the reference of formats explains every reason of a dead letter', () => {
+  const [, union = ''] = /export type Reason =([^;]+);/.exec(textOf('src/domain/task.ts')) ?? [];
+  const reasons = matchesIn(union, /'(\w+)'/g).map((reason) => `\`${reason}\``);
+  const page = textOf('docs/reference/formats.md');
+  expect(reasons.length).toBeGreaterThan(5);
+  expect(reasons.filter((reason) => !page.includes(reason))).toEqual([]);
 });
 
 test.each([...renderPages()])('docs/%s matches the output of npm run docs', (file, text) => {

@@ -11,10 +11,12 @@ import { AgentSwarmApi } from '../../credentials/AgentSwarmApi.credentials';
 import { agentSwarmDescription } from '../../nodes/AgentSwarm/description';
 import { NODE_PAGES } from '../../scripts/docs/nodes/nodePages';
 import { agentSwarm } from '../../src/cli/program';
+import { PROBLEMS } from '../../src/monitoring/problems/catalog';
 import { intakeSchema } from '../../src/server/intakeSettings';
 import { fencedBlocks, sectionOf } from '../support/markdown';
 import { NODE_TYPES } from '../support/nodeTypes';
 import { PAGES, textOf } from '../support/pages';
+import { metricNames } from '../support/promisedNames';
 
 const matchesIn = (text: string, pattern: RegExp) =>
   [...text.matchAll(pattern)].map(([, match = '']) => match);
@@ -146,6 +148,31 @@ test('the environment reference lists every variable that the package reads', ()
   // name, so do not expect a backtick after it.
   const names = reads.flat().map((name) => (name.endsWith('_') ? `\`${name}` : `\`${name}\``));
   expect(missingIn(textOf('docs/reference/environment.md'), names)).toEqual([]);
+});
+
+describe('the monitoring reference', () => {
+  const pageOf = (name: string) => textOf(`docs/reference/operations/${name}.md`);
+  /** The names in the first column of the tables, up to any `{placeholder}`. */
+  const listedIn = (text: string) => new Set(matchesIn(text, /^\| `([^`{]+)/gm));
+
+  test('lists exactly the Prometheus metrics', () => {
+    const direct = matchesIn(sourceOf('src'), /page\.(?:counter|gauge|histogram)\(\s*'(\w+)'/g);
+    expect(listedIn(pageOf('metrics'))).toEqual(new Set([...metricNames(), ...direct]));
+  });
+
+  test('lists exactly the spans', () => {
+    const spans = matchesIn(sourceOf('src') + sourceOf('nodes'), /\.startSpan\(\s*['`]([\w ]+)/g);
+    expect(listedIn(sectionOf(pageOf('traces'), 'Spans'))).toEqual(new Set(spans));
+  });
+
+  test('lists exactly the checks of the doctor', () => {
+    const source = textOf('src/cli/doctor.ts') + sourceOf('src/cli/doctor');
+    const own = matchesIn(source, /(?:\badd\([^,]+,|\bcheck =)\s+'(\w+)'/g);
+    const ofProblems = Object.values(PROBLEMS).flatMap(({ doctor }) => doctor?.check ?? []);
+    expect(listedIn(sectionOf(pageOf('doctor'), 'Checks'))).toEqual(
+      new Set([...own, ...ofProblems]),
+    );
+  });
 });
 
 describe('the HTTP API reference', () => {
