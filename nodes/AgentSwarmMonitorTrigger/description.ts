@@ -17,13 +17,14 @@ const watchFor = field.choices(
   'Alerts that start the workflow, once when they fire and once when they are resolved',
   {
     choices: {
-      [ALL_ALERTS]: [
-        'All Alerts',
-        'Remove this entry to watch only the alerts that you select. In node version 3, select Held by Budget, Missing n8n Internal, Redis Almost Full and Trigger Failed separately.',
-      ],
+      [ALL_ALERTS]: ['All Alerts', 'Remove this entry to watch only the alerts that you select'],
       ...alertChoices,
     },
     default: [ALL_ALERTS],
+    oldWording: {
+      before: 'watchesEveryAlert',
+      hint: 'In this node version, select Held by Budget, Missing n8n Internal, Redis Almost Full and Trigger Failed in addition to All Alerts',
+    },
   },
 );
 

@@ -1,6 +1,9 @@
 import { LIMITS } from './common';
 import { type FrozenForm } from './frozenForm';
 
+const hint =
+  'In this node version, the budget resets in UTC, unless the trigger meters LLM requests';
+
 export const CHAT_MODEL: FrozenForm = {
   rateLimit: { type: 'resourceLocator', default: { mode: 'name', value: '' } },
   limits: { fields: LIMITS },
@@ -11,10 +14,10 @@ export const CHAT_MODEL: FrozenForm = {
     fields: {
       maxCostPerTask: 1,
       maxCostPerSwarm: 5,
-      maxCostPerDay: 10,
-      maxCostPerMonth: 200,
-      maxCostPerTenant: 1,
-      maxCostPerTenantMonth: 20,
+      maxCostPerDay: { default: 10, hint },
+      maxCostPerMonth: { default: 200, hint },
+      maxCostPerTenant: { default: 1, hint },
+      maxCostPerTenantMonth: { default: 20, hint },
       ifUsedUp: { default: 'dead_letter', choices: ['dead_letter', 'next_day'] },
       name: '',
     },

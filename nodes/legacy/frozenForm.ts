@@ -5,7 +5,7 @@ import {
   propertiesOf,
   type Property,
   type Shown,
-  splitByDefault,
+  splitByVersion,
 } from '../shared/fields';
 import { retiredFields } from '../shared/retiredFields';
 
@@ -33,6 +33,8 @@ export interface FrozenField {
   readonly group?: string;
   /** The label of a collection that has no counterpart in the current form. */
   readonly label?: string;
+  /** A note below the field, where these versions differ from what the copied description says. */
+  readonly hint?: string;
   readonly toolDefault?: string | number;
   readonly newDefault?: Property['newDefault'];
   /**
@@ -100,7 +102,7 @@ export function withWording(
         options: group ? [{ displayName: wording.displayName, name: group, values }] : values,
       }),
     };
-    return splitByDefault(field);
+    return splitByVersion(field);
   });
 }
 

@@ -23,7 +23,7 @@ import { dollarsField, requireValue } from '../shared/dollars';
 import { withoutExpressions } from '../shared/parameters';
 import { behaviourOf } from '../shared/versions';
 
-const AT_MIDNIGHT = "at midnight in the workflow's time zone (UTC before node version 3)";
+const AT_MIDNIGHT = "at midnight in the workflow's time zone";
 const SHARED = 'Limit for this workflow, or for all workflows with the same Budget Name';
 
 const limits = {

@@ -19,12 +19,18 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * not save a value that equals it.
    */
   readonly newDefault?: { readonly since: Difference; readonly value: INodeProperties['default'] };
+  /** The wording in the node versions that lack a difference, so that the newest form need not mention them. */
+  readonly oldWording?: { readonly before: Difference } & Pick<
+    INodeProperties,
+    'description' | 'hint'
+  >;
   /** If set, `readFields` skips this field, because the operation reads it separately. */
   readonly hasOwnReader?: true;
 };
 
 /** An n8n node property, plus this package's metadata for building and reading forms. */
-export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'newDefault' | 'hasOwnReader'>;
+export type Property = INodeProperties &
+  Pick<Field, 'toolDefault' | 'newDefault' | 'oldWording' | 'hasOwnReader'>;
 
 /** Fields by name, in display order. */
 export type Form = Readonly<Record<string, Field>>;
@@ -34,11 +40,22 @@ export type FormValues<F extends Form> = { readonly [N in keyof F]: F[N]['holds'
 
 /** Converts a form to n8n's array of properties. */
 export function propertiesOf(form: Form): Property[] {
-  return Object.entries(form).flatMap(([name, field]) => splitByDefault({ ...field, name }));
+  return Object.entries(form).flatMap(([name, field]) => splitByVersion({ ...field, name }));
 }
 
-/** Turns a field with a `newDefault` into two fields, of which each node version shows one. */
-export function splitByDefault({ newDefault, ...field }: Property): Property[] {
+/**
+ * Turns a field with a `newDefault` or an `oldWording` into two fields, of which each node version shows one. The older
+ * field comes first, because the legacy forms copy the wording of the first.
+ */
+export function splitByVersion({ newDefault, oldWording, ...field }: Property): Property[] {
+  if (newDefault && oldWording) throw new Error(`Define "${field.name}" once for each version`);
+  if (oldWording) {
+    const { before: difference, ...wording } = oldWording;
+    return [
+      shownIf(before(difference), { ...field, ...wording }),
+      shownIf(since(difference), field),
+    ];
+  }
   if (!newDefault) return [field];
   return [
     shownIf(before(newDefault.since), field),

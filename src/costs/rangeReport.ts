@@ -115,7 +115,7 @@ function expired(field: string, lostUntil: string, { lost }: History): Validatio
   while (lost.has(complete)) complete = addDays(complete, 1);
   return new ValidationError(
     field,
-    `is out of range: costs before ${complete} are incomplete, because an earlier version of this package kept them for only ${DAYS_KEPT} days`,
+    `is out of range: costs before ${complete} are incomplete, because they were kept for only ${DAYS_KEPT} days`,
     `Choose a date range that begins on ${complete} or later.`,
   );
 }

@@ -90,7 +90,7 @@ export async function readPause(
 export function describePause({ triggers, confirmed }: QueuePause, consumers = 0): string {
   const own = `Paused on ${confirmed} of ${triggers} ${triggers === 1 ? 'trigger' : 'triggers'}`;
   if (confirmed === triggers && consumers > 0) {
-    return `${triggers > 0 ? own : 'Paused'}, but another consumer still takes tasks: older versions ignore a pause.`;
+    return `${triggers > 0 ? own : 'Paused'}, but another consumer still takes tasks: it does not support pausing.`;
   }
   return triggers > 0 ? `${own}.` : 'Paused. No trigger that supports pausing is running.';
 }

@@ -6,6 +6,7 @@ import { startServer, type Server } from '../../src/server/server';
 import { type Scene, startScene } from '../support/dashboardScene';
 import { launchBrowser } from '../support/editor';
 import { FAILED, SUCCEEDED } from '../support/groupWorld';
+import { OLD_RELEASE } from '../support/oldReleases';
 import { draft, inTurn, publish } from '../support/workflowNodes';
 import { startConsumer, TestHost, type RunningConsumer } from '../support/world';
 import { type AgentWorld, startAgentWorld } from './agentWorld';
@@ -224,6 +225,16 @@ describe('every dashboard screen, with HTML in names and errors', () => {
     scene = await startScene({ ...world, broker }, { text: MARKUP });
   });
   afterAll(() => scene?.stop());
+
+  test('mentions no earlier release or node version', async () => {
+    const page = await open('./');
+    const lines: string[] = [];
+    for (const path of Object.values(scene.screens)) {
+      await page.goto(path);
+      lines.push(...(await page.locator('body').innerText()).split('\n'));
+    }
+    expect(lines.filter((line) => OLD_RELEASE.test(line))).toEqual([]);
+  });
 
   test.each([
     ['light', 1440],

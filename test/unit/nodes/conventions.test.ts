@@ -3,6 +3,7 @@ import type { INodeProperties } from 'n8n-workflow';
 import { flattenFields } from '../../../nodes/shared/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodeTypes';
 import { fieldsIn, NEWEST_VERSION } from '../../support/nodeVersions';
+import { OLD_RELEASE } from '../../support/oldReleases';
 
 /*
  * Checks n8n's UI conventions on the generated forms. n8n's own lint rules read only object literals, so they miss
@@ -36,6 +37,11 @@ describe.each(NODE_TYPES.map((node) => node.description))(
     test('has one credential, and nothing on the Settings tab', () => {
       expect(fieldsIn(NEWEST_VERSION, description.credentials)).toHaveLength(1);
       expect(where(({ isNodeSetting }) => isNodeSetting)).toEqual([]);
+    });
+
+    test('mentions no earlier release or node version', () => {
+      const texts = JSON.stringify(properties, null, 1).split('\n');
+      expect(texts.filter((text) => OLD_RELEASE.test(text))).toEqual([]);
     });
 
     test('has no top-level default of null, which the editor would turn into an object', () => {

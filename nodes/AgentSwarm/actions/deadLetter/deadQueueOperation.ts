@@ -39,11 +39,14 @@ const LABELS: FieldLabels = {
 };
 
 const commonOptions = {
-  deadQueue: field.text(
-    'Dead-Letter Queue',
-    'Defaults to the one that the trigger uses. Before node version 4, it defaults to the queue name followed by ".dead", and only Discard leaves alone the dead letters of other queues in it.',
-    { placeholder: 'e.g. documents.dead' },
-  ),
+  deadQueue: field.text('Dead-Letter Queue', 'Defaults to the one that the trigger uses', {
+    placeholder: 'e.g. documents.dead',
+    oldWording: {
+      before: 'selectsSourceQueue',
+      description:
+        'Defaults to the queue name followed by ".dead". Only Discard leaves alone the dead letters of other queues in it.',
+    },
+  }),
   reach: reachOption,
 };
 

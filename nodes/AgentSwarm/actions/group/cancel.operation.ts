@@ -22,8 +22,14 @@ export const cancelGroupOperation = passThroughOperation({
     },
     stopExecution: field.flag(
       'Stop Executions',
-      'Whether to also stop the running and suspended executions of the tasks, except this one. Before node version 4, this only aborts their metered LLM requests.',
-      { default: true },
+      'Whether to also stop the running and suspended executions of the tasks, except this one',
+      {
+        default: true,
+        oldWording: {
+          before: 'cancelEndsExecution',
+          description: 'Whether to also abort the metered LLM requests of the tasks',
+        },
+      },
     ),
   },
   options: { reach: reachOption },

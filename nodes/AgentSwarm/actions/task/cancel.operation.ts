@@ -20,8 +20,14 @@ import { readCancelTarget, targetFields, targetOptions } from './target';
 /** Node version 1 does not have this field, and behaves as if it were off. */
 const stopExecution = field.flag(
   'Stop Execution',
-  'Whether to also stop the running and suspended executions of the task and its subtasks, except this one. Before node version 4, this only aborts their metered LLM requests.',
-  { default: true },
+  'Whether to also stop the running and suspended executions of the task and its subtasks, except this one',
+  {
+    default: true,
+    oldWording: {
+      before: 'cancelEndsExecution',
+      description: 'Whether to also abort the metered LLM requests of the task and its subtasks',
+    },
+  },
 );
 
 export const cancelOperation = passThroughOperation({

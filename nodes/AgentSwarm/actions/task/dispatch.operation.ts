@@ -81,7 +81,8 @@ const optionFields = {
   taskId: shownIf({ '/deduplicateBy': ['content', 'custom'] }, taskId),
   tenant: {
     ...taskField.tenant,
-    description: `${taskField.tenant.description ?? ''}. From node version 4, it defaults to the tenant of the current task.`,
+    description: `${taskField.tenant.description ?? ''}. Defaults to the tenant of the current task.`,
+    oldWording: { before: 'inheritsTenant' as const, description: taskField.tenant.description },
   },
   delaySeconds: field.number(
     'Delay (Seconds)',
@@ -136,7 +137,12 @@ const form = {
   data: {
     ...taskField.data,
     description:
-      'The JSON object that the worker receives as "data". From node version 4, the default leaves out the headers of a Webhook item. Before that, use {{ $json.body }}, because headers may contain secrets.',
+      'The JSON object that the worker receives as "data". The default leaves out the headers of a Webhook item.',
+    oldWording: {
+      before: 'omitsWebhookHeaders' as const,
+      description:
+        'The JSON object that the worker receives as "data". After a Webhook node, use {{ $json.body }}, because headers may contain secrets.',
+    },
     toolDefault: fromAi('data', 'What the agent needs to know: a small JSON object', {
       fallback: '{}',
     }),
@@ -380,7 +386,7 @@ function mentionSamples(error: unknown, sampledQueues: readonly string[]): unkno
   return new RejectedError(
     error.code,
     `${error.message.replace(/\.?$/, '.')} The first items are now available to the trigger's test.`,
-    `To use them, test the trigger with Test Data set to Automatic, which needs node version 4. ${error.hint}`,
+    `To use them, test the trigger with Test Data set to Automatic. If it lacks that choice, replace it with a new trigger. ${error.hint}`,
     { cause: error },
   );
 }

@@ -59,7 +59,14 @@ export const fanOutOptions = {
   maxRounds: maxRoundsOption,
   groupId: field.text(
     'Group ID',
-    'If a webhook or other event repeats with the same ID, its group is reused and only missing tasks are sent. Before node version 4, all workflows share these IDs.',
+    'If a webhook or other event repeats with the same ID, its group is reused and only missing tasks are sent',
+    {
+      oldWording: {
+        before: 'scopesGroupId',
+        description:
+          'If a webhook or other event repeats with the same ID, its group is reused and only missing tasks are sent. All workflows share these IDs.',
+      },
+    },
   ),
   ...schemaOptions('If any task does not match, the node fails and sends none'),
   ...listOptions,

@@ -322,7 +322,7 @@ const Warnings: FC<{ period: Period; report: RangeReport }> = ({ period, report 
   const warnings = warningsAbout(report);
   if (report.lostUntil) {
     warnings.push(
-      `Costs up to ${report.lostUntil} may be missing, because an earlier version of this package kept them for only ${DAYS_KEPT} days.`,
+      `Costs up to ${report.lostUntil} may be missing, because they were kept for only ${DAYS_KEPT} days.`,
     );
   }
   return report.total && warnings.length === 0 ? null : (

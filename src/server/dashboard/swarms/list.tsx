@@ -105,7 +105,7 @@ export function listScreen(
           )}
         </Card>
         <Note>
-          {`The latest ${figure(MAX_LISTED_SWARMS)} swarms are listed until their groups expire. To find another swarm, or one that version 1.1 or earlier started, search for its group ID.`}
+          {`The latest ${figure(MAX_LISTED_SWARMS)} swarms are listed until their groups expire. To find another swarm, search for its group ID.`}
         </Note>
       </>
     ),

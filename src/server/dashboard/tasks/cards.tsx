@@ -35,7 +35,7 @@ export const Input: FC<TaskDetails> = ({ input, deadLetter, record }) => {
     return <Absent title="Input" reason="Input is hidden from viewers." />;
   if (!input) {
     const reason = record.firstSeenAt
-      ? 'No input is stored. From version 3 on, the trigger keeps the input of recent tasks, unless its Store Input option is off. The execution in n8n may have it.'
+      ? 'No input is stored. It is kept for recent tasks whose trigger has the option Store Input on. The execution in n8n may have it.'
       : 'Input is stored when the task starts.';
     return <Absent title="Input" reason={reason} />;
   }

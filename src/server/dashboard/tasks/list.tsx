@@ -127,7 +127,7 @@ export async function listScreen(
           ` The list is incomplete: it keeps ${figure(MAX_LISTED)} tasks per queue, and filters examine only listed tasks. Search finds the others by ID.`}{' '}
         Tasks that are{' '}
         <a href={link('tasks', { state: 'queued', queue: params.queue })}>still in RabbitMQ</a>{' '}
-        cannot be listed, nor can those that release 1.1.0 or earlier ran.
+        cannot be listed.
       </Note>
     </>
   );
