@@ -93,7 +93,11 @@ describe('the node reference', () => {
 });
 
 /** Options of n8n's own nodes that the manual mentions. */
-const N8N_PATHS = ['Options > Extra Body'];
+const N8N_PATHS = [
+  'Options > Extra Body',
+  'Options > Maximum Number of Tokens',
+  'Options > Response Code',
+];
 
 test('every option that the manual mentions by its path, such as "Options > ...", exists in a node', () => {
   const ownPaths = [...NODE_PAGES.values()].flatMap(({ properties }) => pathsOf(properties));

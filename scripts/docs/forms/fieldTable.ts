@@ -6,9 +6,6 @@ import { choicesOf, type FormField } from './formFields';
 import { SUPPLEMENTS } from './supplements';
 import { defaultOf, typeOf } from './values';
 
-/** Matches a remark about older node versions in a field's help text. The reference covers only the current version. */
-const LEGACY_NOTE = / \([^()]*before node version \d\)/;
-
 /**
  * Returns whether a field's nested fields are listed. Initial Limits is an exception: it has the same fields as Limits,
  * so it gets a single row that links there.
@@ -36,7 +33,7 @@ export const fieldTable = (fields: readonly FormField[]): string =>
  */
 function describe(field: FormField): string {
   const { description, hint, name } = field.property;
-  const fromForm = (description || hint)?.replace(LEGACY_NOTE, '');
+  const fromForm = description || hint;
   const text = [fromForm && sentence(fromForm), SUPPLEMENTS[name]].filter(Boolean).join(' ');
   if (!text) throw new Error(`${field.path} has no description`);
   const choices = choicesOf(field.property);

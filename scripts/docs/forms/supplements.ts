@@ -2,14 +2,14 @@ const QUEUE_ONLY = 'Not supported when **Destination** is Exchange.';
 
 /** Markdown that follows the form's own description of a field, by parameter name. */
 export const SUPPLEMENTS: Readonly<Record<string, string>> = {
-  children: 'The worker also receives a string entry as `data.text`.',
+  children: 'The worker also receives an entry of plain text as `data.text`.',
   delaySeconds: QUEUE_ONLY,
   initialLimits: 'It has the same fields as **Limits** in that operation.',
   joinQueue: 'Required outside a task.',
   maxCostPerTask: 'See [Budgets in batches](../behaviour/budgets.md#budgets-in-batches).',
   maxQueueLength: QUEUE_ONLY,
   meterRequests:
-    'Metering is [interrupted in sub-workflows and after long waits](../behaviour/metering.md#sub-workflows-and-wait-nodes).',
+    'With n8n 2.30 or later, [metering](../behaviour/metering.md) continues in sub-workflows and after Wait nodes.',
   notBefore: QUEUE_ONLY,
   rabbitMqHosts: 'Leave it empty to [use Redis only](#use-redis-only).',
   rabbitMqPassword: 'Password of the RabbitMQ user.',
@@ -19,5 +19,5 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   redisPassword: 'Password of the Redis user. Leave it empty if Redis requires none.',
   redisPort: 'TCP port of the server.',
   redisType: 'How Redis or Valkey is deployed.',
-  reuseAnswers: 'Task: Retry Later clears the cache, and Task: Fail usually does.',
+  reuseAnswers: 'See [Response cache](../behaviour/response-cache.md).',
 };

@@ -50,9 +50,11 @@ function renderOperation(operation: Operation, all: readonly Operation[]): strin
   const notes = OPERATION_NOTES[id];
   if (!notes) throw new Error(`${id} has no entry in operationNotes.ts`);
   const similar = all.find((other) => other.id === notes.sharesFieldsWith);
+  const [guide, behaviour] = notes.pages;
+  const links = `See the [guide](../../../guides/${guide}.md) and the [exact behaviour](../../behaviour/${behaviour}.md).`;
   return blocks(
     `## ${title}`,
-    `${sentence(description)} ${notes.usage}`,
+    [sentence(description), notes.usage, links].filter(Boolean).join(' '),
     renderFields(operation, similar),
     `${bold('Output.')} ${notes.output}`,
     exampleOutput(id),
