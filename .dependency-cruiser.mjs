@@ -1,6 +1,6 @@
 /**
  * The layers of the source tree, lowest first. A folder imports only from folders of lower levels, never from its own
- * level. Type imports count. CONTRIBUTING.md says what each folder holds.
+ * level. Type imports count. docs/development/architecture.md says what each folder holds.
  */
 export const LEVELS = {
   src: [

@@ -1,6 +1,6 @@
 name: Release
 
-# CONTRIBUTING.md lists the steps to take before pushing a tag.
+# docs/development/release.md lists the steps to take before pushing a tag.
 on:
   push:
     tags: ['v*']

@@ -95,9 +95,11 @@ test('lint rejects every import that does not point to a lower architectural lay
 });
 
 test.each(Object.entries(LEVELS))(
-  'CONTRIBUTING.md lists the same layers for %s as the lint configuration',
+  'docs/development/architecture.md lists the same layers for %s as the lint configuration',
   (root, levels) => {
-    const [, section = ''] = textOf('CONTRIBUTING.md').split(`| folders in \`${root}\``);
+    const [, section = ''] = textOf('docs/development/architecture.md').split(
+      `| folders in \`${root}\``,
+    );
     const [table = ''] = section.split('\n\n');
     const shown = [...table.matchAll(/^\| (\d+) +\|([^|]+)\|/gm)].map(([, level, folders = '']) => [
       Number(level),
