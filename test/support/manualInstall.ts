@@ -19,7 +19,7 @@ const NOT_IN_A_CLONE = ['node_modules', 'dist', 'coverage', '.git'];
  * folder, in a copy of the sources that resembles a fresh clone with its dependencies installed.
  */
 export async function installByManual(home: string, env: NodeJS.ProcessEnv): Promise<void> {
-  const commands = `npm run package\n${await installCommand('Install without Docker')}`;
+  const commands = await installCommand('docs/install.md', 'Install without Docker');
   const clone = await temporaryFolder('clone');
   try {
     await copySources(clone.path);
@@ -45,10 +45,9 @@ export async function installFromGit(home: string, env: NodeJS.ProcessEnv): Prom
     await git(...author, 'commit', '--quiet', '--message=Sources');
     await git('tag', 'v0');
     const url = `file://${repository.path}`;
-    const command = (await installCommand('Install from a git URL')).replace(
-      '<repository URL>#<tag or commit>',
-      `${url}#v0`,
-    );
+    const command = (
+      await installCommand('docs/reference/installation.md', 'Install from a git URL')
+    ).replace('<repository URL>#<tag or commit>', `${url}#v0`);
     // npm skips installing build dependencies for a git URL that is listed in this variable.
     const prepared = { _PACOTE_NO_PREPARE_: `git+${url}#${await git('rev-parse', 'HEAD')}` };
     const all = { PATH: process.env.PATH, HOME: home, ...env, ...prepared };
@@ -58,8 +57,8 @@ export async function installFromGit(home: string, env: NodeJS.ProcessEnv): Prom
   }
 }
 
-async function installCommand(heading: string): Promise<string> {
-  const manual = await readFile(join(ROOT, 'docs/install.md'), 'utf8');
+async function installCommand(page: string, heading: string): Promise<string> {
+  const manual = await readFile(join(ROOT, page), 'utf8');
   const blocks = fencedBlocks(sectionOf(manual, heading), 'sh');
   return blocks.find((block) => block.includes('~/.n8n/nodes')) ?? 'exit 1';
 }

@@ -1,29 +1,15 @@
+import { listTable } from './features';
 import type { AllMeasured } from './measured';
-import { table } from './section';
+import { formatted } from './section';
 
-/** Renders the README's table of figures. */
+/** Renders the README's comparison with n8n alone. */
 export function headlines(all: AllMeasured): string {
-  const [chaos, builtin] = [all.chaos.result, all.chaosBuiltin.result];
-  const [host, agents] = [all.host.result.rates, all.agents.result.rates];
-  const intake = all.intake.result;
-  return table(
-    ['Measurement', 'Agent Swarm', "n8n's RabbitMQ nodes"],
-    [
-      `Tasks lost, of ${chaos.tasks}, during ${Object.keys(chaos.faults).length} injected faults`,
-      chaos.lost,
-      builtin.lost,
-    ],
-    ['Repeated side effects of those tasks', chaos.effects_twice, builtin.effects_twice],
-    ['Empty workflow, one task per execution (tasks/s)', host.batch1, host.builtin],
-    [
-      'Short agent tasks (tasks/s)',
-      `${agents.batch25} in batches of 25`,
-      `${agents.builtin}, cannot batch`,
-    ],
-    [
-      'Tasks accepted over HTTP (tasks/s)',
-      intake.per_second,
-      `${intake.builtin_per_second} behind a webhook`,
-    ],
-  );
+  const { rows, rpm, outage } = all.list.result.settings;
+  const { batch25, builtin } = all.agents.result.rates;
+  return [
+    `An agent processes ${formatted(rows)} rows, and a mail is sent for each. A **mock provider** allows ${rpm} requests per minute, the store for the results is down for ${outage} s, and n8n is killed once. Everything shares two cores.`,
+    listTable(all.list.result),
+    'n8n alone can be faster. Its two set-ups needed a hand-built retry loop and a new start after the kill, and the batches were paced by hand. Agent Swarm finished unattended, with its default retries.',
+    `Without a rate limit, short agent tasks in batches of 25 reach ${batch25} per second, against ${builtin} with n8n's RabbitMQ Trigger, which cannot batch. Both measurements use the older AI Agent version 2.2, because version 3 mixes up the tool results of a batch. [Benchmarks](docs/reference/benchmarks.md) has the methods.`,
+  ].join('\n\n');
 }

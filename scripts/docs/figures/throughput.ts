@@ -23,7 +23,7 @@ export const agentsInBatches = ({ rates, cpu_ms: cpu, settings }: Results['agent
   title: 'Agents in batches',
   sources: ['agents'],
   paragraphs: [
-    `One n8n in regular mode runs the example \`agent-batches.json\`, and the same agent behind n8n's RabbitMQ Trigger, which cannot batch. Both use a prefetch of ${settings.prefetch}. The mock provider responds in 0.5 to 1.5 s, and ${settings.failing * 100} % of the requests fail once. The clock stops when ${100 - settings.failing * 100} % of the tasks have their response, so the rate excludes the wait for the last retries.`,
+    `One n8n in regular mode runs the example \`agent-batches.json\`, and the same agent behind n8n's RabbitMQ Trigger, which cannot batch. The agent is AI Agent 2.2, an older version that [batches with tools need](behaviour/batches.md). Both use a prefetch of ${settings.prefetch}. The mock provider responds in 0.5 to 1.5 s, and ${settings.failing * 100} % of the requests fail once. The clock stops when ${100 - settings.failing * 100} % of the tasks have their response, so the rate excludes the wait for the last retries.`,
     table(
       ['Trigger', 'Tasks', 'Tasks per second', 'n8n CPU time per task'],
       [
