@@ -87,8 +87,8 @@ export const ConfirmAction: FC<ConfirmProps> = (props) => {
       {kind === 'replay' ? (
         <>
           <Note>
-            An execution that was retried manually in n8n counts as a success only if an Agent Swarm
-            node ran again in it. Otherwise its task runs a second time: discard it instead.
+            If an execution was retried manually in n8n and succeeded, discard its dead letter
+            instead. A replay can run that task a second time.
           </Note>
           <label class="labeled">
             Tasks per second

@@ -140,7 +140,8 @@ const MEANINGS: Readonly<Record<ListedState, string>> = {
   retrying: 'When its retry is due, a task returns to the end of its queue.',
   waiting: 'The execution of a waiting task waits at a Wait node or at Run in Parallel.',
   done: 'A finished task is listed for twice its Deduplication Window, 48 hours by default.',
-  canceled: 'A canceled task is listed for ten days.',
+  canceled:
+    'A canceled task is listed for ten days by default, or for 48 hours if a trigger dropped it from the queue.',
 };
 
 interface TabsProps {
