@@ -26,7 +26,7 @@ export const reachOption = field.choice(
       everything: ['Everything', 'Any task, group or payload that the agent names'],
       own: [
         'Only What Its Task Created',
-        'What earlier tool calls for the same task dispatched, fanned out or stored',
+        'What earlier tool calls for the same task dispatched, fanned out or stored, and the payloads that the task stored or was given',
       ],
     },
     default: 'own',

@@ -45,7 +45,7 @@ export const meteringOptions = {
       ),
       maxOutputTokens: field.number(
         'Max Output Tokens',
-        'Response length to reserve when a request sets no maximum. If empty, the rate limit reserves 4,096 tokens and a budget 16,384.',
+        'Response length to reserve when a request sets no maximum. If empty, the rate limit starts with 4,096 tokens and a budget with 16,384.',
         {
           ...inRange('maxOutputTokens'),
           default: null,
@@ -55,7 +55,7 @@ export const meteringOptions = {
       ),
       reuseAnswers: field.flag(
         'Reuse Responses',
-        'Whether a retried task reuses the text responses and embeddings that its earlier attempts paid for. They are cached in Redis until the task ends. Requests that serve several tasks are not cached.',
+        'Whether a retried task reuses the text responses and embeddings that its earlier attempts paid for. They are cached in Redis, normally until the task ends. Requests that serve several tasks are not cached.',
         { default: true },
       ),
     },

@@ -198,13 +198,13 @@ const rateLimit = field.group('Rate Limit', {
 const retryFields = {
   ifRunFails: field.choice(
     'If the Execution Fails',
-    'What to do with the task. Non-retryable errors are always dead-lettered immediately.',
+    'What to do with the task. Non-retryable errors are dead-lettered with either choice.',
     {
       choices: {
         retry: ['Retry, Then Dead-Letter', 'Retries with exponential backoff, up to Max Attempts'],
         dead_letter: [
           'Dead-Letter Immediately',
-          'Applies to every error, including HTTP 429 and outages. Task: Retry Later still retries.',
+          'Also applies to HTTP 429 and outages. Task: Retry Later still retries.',
         ],
       },
       default: DEFAULTS.retry.ifRunFails,
@@ -265,7 +265,7 @@ const retryFields = {
   ),
   maxSnoozeHours: field.number(
     'Max Snooze Time (Hours)',
-    'A task that is snoozed again this long after its first snooze is dead-lettered. Failures from outages and exhausted credits use attempts once a task is this old.',
+    'A task that is snoozed again this long after its first snooze is dead-lettered. Failures from outages and exhausted credits use attempts once this time has passed since its first attempt.',
     { min: 0.001, max: 720, default: DEFAULTS.retry.maxSnoozeMs / HOUR_MS },
   ),
   maxCrashes: field.number(
@@ -373,7 +373,10 @@ const brokerOptions = {
           'Use Existing Queue',
           'Keeps the queue, its arguments and its bindings, and creates the rest. On RabbitMQ 4, raise the delivery limit of a quorum queue with a policy.',
         ],
-        verify: ['Verify Only', 'Creates nothing, and fails if anything is missing'],
+        verify: [
+          'Verify Only',
+          'Creates nothing, and fails if a required queue or exchange is missing',
+        ],
       },
       default: DEFAULTS.topology.mode,
     },
@@ -390,7 +393,7 @@ export const commonOptions = {
   timeouts,
   storeInput: field.flag(
     'Store Input',
-    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores the first 2 KiB, with secrets masked but not personal data. Retries, dead letters and conversation messages are stored either way.',
+    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores an excerpt of up to about 2 KiB, with secrets masked but not personal data. Retries, dead letters and conversation messages are stored either way.',
     { default: true },
   ),
 };

@@ -42,7 +42,7 @@ const rateLimitedChatModelForm = {
   ),
   limits: limitsField(
     'Limits',
-    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit, until this node runs without them or has not run for eight days.',
+    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit, until other limits are set, or this node runs without them or has not run for eight days.',
   ),
   budget: budgetField(
     'Spending limits, checked before each request. Other Rate-Limited Chat Model nodes in this workflow inherit them if their Budget is empty. Otherwise they inherit the limits that they do not set: daily and monthly ones only with the same Budget Name.',
@@ -51,12 +51,12 @@ const rateLimitedChatModelForm = {
     prices: pricesField,
     reuseAnswers: field.flag(
       'Reuse Responses',
-      'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends. Requests that serve several tasks are not cached.',
+      'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis, normally until the task ends. Requests that serve several tasks are not cached.',
       { default: true },
     ),
     maxOutputTokens: field.number(
       'Max Output Tokens',
-      'Response length to reserve when the model has no Maximum Number of Tokens. If not set, the rate limit reserves 4,096 tokens and a budget 16,384.',
+      'Response length to reserve when the model has no Maximum Number of Tokens. If not set, the rate limit starts with 4,096 tokens and a budget with 16,384.',
       { ...inRange('maxOutputTokens'), hint: 'Only an estimate. It does not truncate responses.' },
     ),
     tenant: field.text(

@@ -61,7 +61,7 @@ const limits = {
         dead_letter: ['Dead-Letter the Task', 'You can replay it after raising the limit'],
         hold: [
           'Hold the Queue',
-          "Tasks wait until the next day or month, or until you publish a higher limit. A tenant's budget holds only that tenant. Max Cost per Task and per Swarm still dead-letter the task.",
+          "Tasks wait until the next day or month, or until you publish a higher limit. A tenant's budget holds only that tenant. The task is still dead-lettered at Max Cost per Task or per Swarm, if one request exceeds a whole budget, or in a conversation.",
         ],
         next_day: [
           'Wait Until the Next Day',

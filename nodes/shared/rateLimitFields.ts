@@ -73,12 +73,12 @@ const limitFields = {
   ),
   adaptiveConcurrency: field.flag(
     'Adaptive Concurrency',
-    'Whether to lower concurrency after a 429 response and raise it again while requests succeed. Max Concurrent Calls sets a fixed limit instead.',
+    'Whether to lower concurrency after a 429 response and raise it again while requests succeed. Max Concurrent Calls and limits that the provider reports take precedence.',
     { default: true },
   ),
   maxTenantSharePercent: field.number(
     'Max Share per Tenant (Percent)',
-    'Share of each per-minute limit, and of Max Concurrent Calls, that one tenant may use. One request is always allowed.',
+    'Share of each per-minute limit, and of Max Concurrent Calls, that one tenant may use. A single request may exceed the share.',
     { min: 0.1, max: 100, default: DEFAULTS.tenantShare * 100 },
   ),
   strict: field.flag(

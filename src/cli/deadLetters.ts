@@ -107,7 +107,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
 
   withSelection(command.command('replay'))
     .description(
-      'Resend dead letters as new tasks. Without --edit, skips tasks that are known to have succeeded since.',
+      'Resend dead letters with a fresh set of attempts. Without --edit, skips tasks that are known to have succeeded since.',
     )
     .option('--to <queue>', 'send to this queue instead of the original one')
     .option('--yes', 'confirm --to')

@@ -99,7 +99,7 @@ function writeQueue(page: MetricsPage, { queue, vhost, counts, ...seen }: QueueS
   );
   gauge(
     'queue_suspended',
-    'Tasks at a Wait node or awaiting a retry',
+    'Tasks that wait at a Wait node, at Run in Parallel or for a retry',
     seen.now && (seen.now.suspended ?? 0) + seen.now.retrying,
   );
   gauge('queue_in_flight', 'Tasks delivered to consumers and not yet acknowledged', seen.inFlight);
@@ -108,22 +108,34 @@ function writeQueue(page: MetricsPage, { queue, vhost, counts, ...seen }: QueueS
   const limitHelp = 'Whether a rate limit that its tasks use is blocked or paused: 1 or 0';
   gauge('queue_rate_limited', limitHelp, +(seen.isRateLimited === true));
   const ageHelp =
-    'Age of the most recently started task, or of the oldest task in a backlog. Requires a consumer';
+    'Estimated age of the oldest queued task, or 0 if there is none. Requires a consumer';
   gauge('queue_oldest_seconds', ageHelp, seen.oldest);
 
   // Export unset counters as 0. Prometheus needs an earlier sample to see an increase, so the first crash, for example,
   // would otherwise raise no alert.
   const count = (name: string, help: string, from: string) =>
     page.counter(name, help, labels, counts[from] ?? 0);
-  count('tasks_received_total', 'Deliveries, including duplicates and retries', 'received');
-  count('tasks_runs_total', 'Executions started', 'runs');
+  count(
+    'tasks_received_total',
+    'Deliveries processed, including duplicates and retries',
+    'received',
+  );
+  count('tasks_runs_total', 'Attempts started, counting each task of a batch', 'runs');
   count('tasks_done_total', 'Tasks completed', 'done');
-  count('tasks_duplicates_total', 'Duplicates dropped', 'duplicates');
-  count('tasks_retried_total', 'Failed executions that are retried', 'retried');
+  count(
+    'tasks_duplicates_total',
+    'Messages dropped as duplicates or because their task was canceled',
+    'duplicates',
+  );
+  count('tasks_retried_total', 'Retries that count as an attempt', 'retried');
   count('tasks_snoozed_total', 'Retries that do not count as an attempt', 'snoozed');
-  count('tasks_waiting_total', 'Executions that reached a Wait node', 'waiting');
+  count(
+    'tasks_waiting_total',
+    'Tasks that began to wait at a Wait node or Run in Parallel',
+    'waiting',
+  );
   count('tasks_replayed_total', 'Dead letters replayed', 'replayed');
-  count('tasks_crashes_total', 'Leases that expired because their process crashed', 'crashes');
+  count('tasks_crashes_total', 'Attempts started after a crash', 'crashes');
   // Export the `canceled_by_user` series even at 0. Alert rules use its increase to ignore tasks that a user stopped,
   // and Prometheus can only compute an increase from an earlier sample.
   for (const [reason, dead] of withPrefix({ 'dead:canceled_by_user': 0, ...counts }, 'dead:')) {
@@ -147,7 +159,7 @@ function writeQueue(page: MetricsPage, { queue, vhost, counts, ...seen }: QueueS
   );
   page.histogram(
     'run_seconds',
-    'Time from the start of an execution to its outcome',
+    'Time from the start of an execution to its outcome or suspension',
     labels,
     counts,
     'run',
@@ -169,10 +181,14 @@ function writeRateLimit(
   const count = (metric: string, help: string, from: string, more: Labels = {}) =>
     page.counter(metric, help, { ...labels, ...more }, counts[from] ?? 0);
   count('rate_limit_granted_total', 'LLM requests admitted', 'granted');
-  count('rate_limit_calls_ended_total', 'LLM requests whose usage was reported', 'calls');
+  count(
+    'rate_limit_calls_ended_total',
+    'LLM requests that have ended, including failed ones',
+    'calls',
+  );
   count(
     'rate_limit_refused_total',
-    'LLM requests that the provider rejected with HTTP 429',
+    'LLM requests that the provider rejected for a rate limit, an overload or exhausted credits',
     'pushed_back',
   );
   count('rate_limit_blocks_total', 'Number of times the rate limit was blocked', 'blocks');
@@ -196,14 +212,10 @@ function writeRateLimitState(page: MetricsPage, labels: Labels, state: RateLimit
     page.gauge(name, help, { ...labels, ...more }, value);
   gauge(
     'rate_limit_blocked',
-    'Whether the rate limit is blocked after HTTP 429: 1 or 0',
+    'Whether the rate limit is blocked, such as after HTTP 429: 1 or 0',
     +(state.blockedMs > 0),
   );
-  gauge(
-    'rate_limit_blocked_seconds',
-    'Time until LLM requests are admitted again',
-    state.blockedMs / 1000,
-  );
+  gauge('rate_limit_blocked_seconds', 'Time until the block ends', state.blockedMs / 1000);
   gauge('rate_limit_paused', 'Whether the rate limit is paused: 1 or 0', +state.paused);
   gauge('rate_limit_calls', 'LLM requests in flight', state.calls);
   gauge('rate_limit_waiting', 'LLM requests waiting for capacity', state.waiting);

@@ -27,7 +27,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'task/get': {
     pages: ['send-tasks', 'scheduling-and-lookup'],
     output:
-      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled`, or `unknown` if Redis has no record of the task. With By Key, a task that no trigger has received yet is `unknown` too. `snoozes` counts its [snoozes](../../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
+      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled` or `unknown`. With By Key, a task is `unknown` before a trigger has recorded it, and after its record has expired. `snoozes` counts its [snoozes](../../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
   },
   'task/cancel': {
     pages: ['undo', 'cancel'],
@@ -117,13 +117,14 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'rateLimit/waitForCapacity': {
     pages: ['rate-limits', 'rate-limits'],
     usage:
-      'Use it before a request that is not metered. It accepts one item at a time, so put it inside Loop Over Items. Here, **Options > Tenant** affects only Max Share per Tenant, not costs or budgets.',
+      'Use it before a request that is not metered. It accepts one item at a time, so put it inside Loop Over Items.',
     output:
       'The input item, with the field below added. `reservation` is a token for Report Usage.',
   },
   'rateLimit/reportUsage': {
     pages: ['costs', 'metering'],
-    usage: 'Use it after a request that is not metered or has no known price.',
+    usage:
+      'Use it after a request that is not metered or has no known price. After Wait for Capacity, it finds the rate limit and the reservation itself, even if a node in between has replaced the item.',
     output:
       "`result` is `ended` (the reservation was settled), `already` (it had been settled before), `noted` (added to the task's reservation), `charged` (there was no reservation), `blocked` (a 429 was reported) or `booked` (only a cost was recorded). With a model or a cost, the item has `cost_usd`, and `replaced_calls` counts the metered requests that this report replaced.",
   },
@@ -192,6 +193,6 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'queue/retryNow': {
     pages: ['failures', 'pause-and-retry'],
     output:
-      '`released` counts the retries that skip their delay, and `verdicts` counts all retries by outcome. Some retries keep their delay, such as those with a message over 64 KiB. `trial_started` is true if the queue is in an outage and tries its next task at once.',
+      '`released` counts the retries that skip their delay, and `verdicts` counts all retries by outcome. Some retries keep their delay, such as those with a message over 64 KiB. `trial_started` is true if an outage or a budget holds the queue, and it tries its next task at once.',
   },
 };

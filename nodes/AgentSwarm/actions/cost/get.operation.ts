@@ -56,8 +56,12 @@ const form = {
     placeholder: 'e.g. 2026-11',
     show: { period: ['month'] },
   }),
-  from: field.text('From', 'The first day or month to include. The time is ignored.', rangeEnd),
-  to: field.text('To', 'The last day or month to include. The time is ignored.', rangeEnd),
+  from: field.text(
+    'From',
+    'The first day or month to include. Only whole days are counted.',
+    rangeEnd,
+  ),
+  to: field.text('To', 'The last day or month to include. Only whole days are counted.', rangeEnd),
 };
 
 export const getCostsOperation: Operation = {

@@ -21,7 +21,7 @@ export const replayOperation = deadQueueOperation({
   fields: {
     ...selectionFields,
     retriedNotice: field.notice(
-      'If you have already retried failed executions in n8n, discard their dead letters first. Replay skips those tasks only if a node of this package ran during the retry.',
+      'If you have already retried failed executions in n8n, discard their dead letters first. Otherwise Replay may run those tasks again.',
       '',
       { show: { deadLetters: ['all'] } },
     ),

@@ -41,7 +41,7 @@ const fields = {
       answered: 'Succeeded',
       refused: [
         'Rate Limited by the Provider (429)',
-        'All requests with this rate limit wait until the provider accepts requests again',
+        'Blocks the rate limit temporarily, so that its other requests wait',
       ],
     },
     default: 'answered',
@@ -79,7 +79,7 @@ const fields = {
   ),
   reservation: field.text(
     'Reservation',
-    'The reservation that Rate Limit: Wait for Capacity returned for this request. Without one, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
+    'The reservation that Rate Limit: Wait for Capacity returned for this request. If none is found, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
     {
       default: '={{ $json.rate_limit?.reservation ?? null }}',
     },

@@ -54,7 +54,11 @@ const fields = {
       'If usage is not reported within this time, the whole reservation is charged',
       { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
     ),
-    tenant: taskField.tenant,
+    tenant: {
+      ...taskField.tenant,
+      description:
+        'The tenant for Max Share per Tenant. It does not affect budgets or cost reports.',
+    },
   }),
 };
 

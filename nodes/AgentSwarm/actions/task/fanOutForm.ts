@@ -16,7 +16,7 @@ export const REPEATS =
 
 const joinQueue = field.text(
   'Join Queue',
-  "The queue that receives the join task if no Agent Swarm Trigger started this execution. Otherwise the join task always goes to that trigger's queue.",
+  "The queue that receives the join task if this execution has no task. Otherwise the join task goes to the current task's queue.",
   {
     placeholder: 'e.g. research',
     hint: 'Required outside a task. Inside a task, its own queue is used.',
