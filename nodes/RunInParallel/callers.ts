@@ -6,7 +6,8 @@ import type { ChainLink } from '../internals/callChain';
 /*
  * Detects callers that would get a wrong result if the execution were suspended. n8n treats a suspension like the end
  * of the execution: it responds to a pending HTTP request with the waiting node's input. It also resumes a calling
- * workflow only once, with the output of a single sub-workflow call. docs/reference/behaviour/swarms.md lists the affected callers.
+ * workflow only once, with the output of a single sub-workflow call. docs/reference/behaviour/swarms.md lists the
+ * affected callers.
  */
 
 /** A caller that needs the execution to run to its end without a suspension. */

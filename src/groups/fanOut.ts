@@ -379,6 +379,6 @@ function noQueue(): ValidationError {
   return new ValidationError(
     'Join Queue',
     'is empty, and no Agent Swarm Trigger started this execution',
-    'Add the Join Queue option, and enter a queue that an Agent Swarm Trigger consumes.',
+    'Set Join Queue to a queue that an Agent Swarm Trigger consumes.',
   );
 }
