@@ -45,7 +45,7 @@ const MODELS = [
   'google:gemini-2.5-flash',
   'openai:gpt-5-nano',
 ];
-const RATE_LIMITS = ['openai:gpt-5-mini:0123456789ab', 'anthropic:claude-sonnet-4-5:ba9876543210'];
+const RATE_LIMITS = ['openai:gpt-5-mini:7c1e94b02fd6', 'anthropic:claude-sonnet-4-5:e35a08c7419b'];
 const TICKETS = [
   'Refund for order 88213',
   'Cannot log in after password reset',
@@ -53,6 +53,9 @@ const TICKETS = [
   'Change of delivery address',
   'Parcel arrived damaged',
   'Upgrade to the annual plan',
+  'Card was charged twice',
+  'Where is my order?',
+  'Delete my account',
 ];
 const DOCUMENTS = [
   'Terms of delivery',
@@ -89,9 +92,13 @@ const failure = (
 });
 
 /** Returns the scripted outcome of a task, or undefined if its execution should keep running. */
-function endOf({ task_id: id, data, swarm }: DeliveryItem, text: string): RunEnd | undefined {
+function endOf(
+  { task_id: id, data, swarm }: DeliveryItem,
+  text: string,
+  retryMs: number,
+): RunEnd | undefined {
   const number = Number(id.split('-')[1]);
-  const later = 900_000 + (number % 10 || 0) * 47_000;
+  const later = retryMs - (number % 10 || 0) * 2000;
   const unavailable = (ms?: number) => failure('Fetch Page', 502, 'Bad gateway', ms);
   if (id.startsWith('ticket'))
     return failure('AI Agent', 401, `Incorrect API key provided${text}`, later);
@@ -126,13 +133,18 @@ export interface Scene {
  * Starts the consumers and creates the dashboard's sample data.
  *
  * @param paceMs the approximate duration of each execution in the sample swarm
+ * @param retryMs the approximate time for which the retrying tasks stay in that state
  * @param text a suffix for error messages, titles and tenant names
  */
-export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {}): Promise<Scene> {
+export async function startScene(
+  servers: Servers,
+  { paceMs = 0, retryMs = 900_000, text = '' } = {},
+): Promise<Scene> {
   const withRedis = withRedisOf(servers.redis);
   const groups: string[] = [];
   const unfinished: (() => Promise<void>)[] = [];
   let executions = 48_100;
+  let isPaced = true;
 
   const execute = async (item: DeliveryItem): Promise<RunEnd | undefined> => {
     const number = (executions += 1);
@@ -144,7 +156,7 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
     });
     const title = (item.data as JsonObject).title as string;
     const subtasks = item.intent === 'join' ? undefined : SUBTASKS[title];
-    if (queue === 'market-research')
+    if (queue === 'market-research' && isPaced)
       await delay(paceMs * (subtasks ? 0.4 : 0.6 + (number % 5) / 4));
     if (queue !== 'support-replies')
       await pay(servers, {
@@ -152,9 +164,9 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
         queue,
         tenant: item.tenant ?? '',
         model: pick(MODELS, number),
-        cost: 0.03 + (number % 13) / 100,
+        cost: (0.031 + (number % 13) * 0.0093) * (item.intent === 'research' ? 1 : 0.2),
       });
-    const end = endOf(item, text);
+    const end = endOf(item, text, retryMs);
     if (subtasks) {
       const { group_id } = await fanOutFrom(servers as World, item, {
         count: subtasks.length,
@@ -233,15 +245,11 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
 
   await writeMonth(servers, text);
   await withRedis(async (redis) => {
-    await writeHour(redis);
     await pauseQueue(redis, await idOf('enrichment'), 'operator');
     await logAct(redis, { act: 'pause', by: 'operator', queue: 'enrichment' });
     await until('the pause', async () => (await servers.plain.depth('enrichment')).consumers === 0);
   });
   await send('enrichment', 'lead', 1, 120, (at) => ({ name: `Lead ${at}` }));
-  await send('support-replies', 'ticket', 20_411, 9, (at) => ({
-    subject: pick(TICKETS, at) + text,
-  }));
   await send('documents', 'doc', 8801, 40, (at) => ({
     title: pick(DOCUMENTS, at + Math.floor(at / 5)) + text,
     pages: 3 + at,
@@ -252,10 +260,10 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
     cancelTask(redis, { queueId: await idOf('documents'), key: 'approval-3' }),
   );
   await send('market-research', 'study', 1, 1, () => ({ title: 'EU heat pump market' }));
-  await waitFor('support-replies', { retrying: 9 });
   await waitFor('market-research', { done: 12, running: 2, retrying: 1 });
 
   // A swarm that has ended with two failures. One of them is then replayed, and succeeds too late.
+  isPaced = false;
   await send('market-research', 'study', 2, 1, () => ({ title: 'Battery suppliers' }));
   await waitFor('market-research', { done: 15, running: 2, retrying: 1 });
   const ended = groups.at(-1);
@@ -263,6 +271,12 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
   const repair = { filter: { task: `${ended}.1` }, edit: { data: { title: 'Prices' } } };
   await withPublisher(servers.broker, (publisher) => replay(source, publisher, withRedis, repair));
   await waitFor('market-research', { done: 16, running: 2, retrying: 1 });
+
+  await send('support-replies', 'ticket', 20_411, 9, (at) => ({
+    subject: pick(TICKETS, at) + text,
+  }));
+  await waitFor('support-replies', { retrying: 9 });
+  await withRedis(writeHour);
 
   const lists = ['queued', 'running', 'retrying', 'waiting', 'done', 'canceled'].map(
     (state) => [`tasks-${state}`, `tasks?state=${state}`] as const,
@@ -313,11 +327,16 @@ async function pay(
   { item, queue, tenant, cost, day = dayOf(), model: name }: Payment,
 ): Promise<void> {
   const [provider = '', model = ''] = name.split(':');
-  const [calls, input, cached, output] = [40, 420_000, 150_000, 60_000].map((perDollar) =>
-    Math.ceil(perDollar * cost),
+  // The sample tasks have longer prompts than the month's average request.
+  const [calls, input, cached, output] = [item ? 40 : 320, 420_000, 150_000, 60_000].map(
+    (perDollar) => Math.ceil(perDollar * cost),
   ) as [number, number, number, number];
-  await recordCosts(withRedisOf(redis), {
-    ...{ tasks: item ? [liveToken(item)] : [], tenant, provider, model, day },
+  const withRedis = withRedisOf(redis);
+  const queueId = await withRedis((open) => queueIdOfQueue(open, queue));
+  // The cost of a task whose record has expired counts towards its queue, but is not ranked among the tasks.
+  const expired = { test: false, queueId, key: 'expired', fence: 0, fingerprint: '0' } as const;
+  await recordCosts(withRedis, {
+    ...{ tasks: [item ? liveToken(item) : expired], tenant, provider, model, day },
     workflow: { id: queue, name: WORKFLOWS[queue] },
     budgets: [queue, `Customers\n${tenant}`],
     used: { calls, input, cached, output, cost: Math.round(cost * DOLLAR), unpriced: 0 },
@@ -325,10 +344,10 @@ async function pay(
 }
 
 async function writeMonth(servers: Servers, text: string): Promise<void> {
-  for (let ago = 30; ago >= 0; ago -= 1) {
+  for (let ago = 34; ago >= 0; ago -= 1) {
     const day = addDays(dayOf(), -ago);
     const isWeekend = ago > 0 && new Date(day).getUTCDay() % 6 === 0;
-    const scale = (isWeekend ? 8 : 22) - ago / 8 + (ago % 4);
+    const scale = (isWeekend ? 10 : 22) - ago / 8 + (ago % 4);
     await Promise.all(
       TENANTS.map((tenant, at) =>
         pay(servers, {
@@ -354,9 +373,9 @@ async function writeMonth(servers: Servers, text: string): Promise<void> {
 
 async function writeHour(redis: RedisClient): Promise<void> {
   const { keys, client } = redis;
-  const limits = { minute: { requests: 500, total: 200_000 } };
   const workflow = { id: 'setup', name: 'Set up rate limits' };
-  for (const name of RATE_LIMITS) {
+  for (const [index, name] of RATE_LIMITS.entries()) {
+    const limits = { minute: { requests: 150 - 100 * index, total: 200_000 - 120_000 * index } };
     const owner = { via: 'create_or_update', workflow, node: 'Set Limits' } as const;
     await new RateLimits(redis).create(name, limits, {
       ifThere: 'update',
@@ -367,18 +386,17 @@ async function writeHour(redis: RedisClient): Promise<void> {
   const [support = '', documents = '', research = ''] = await Promise.all(
     QUEUES.map((queue) => queueIdOfQueue(redis, queue)),
   );
-  for (let ago = 59; ago >= 0; ago -= 1) {
+  for (let ago = 59; ago > 0; ago -= 1) {
     const at = Date.now() - ago * 60_000;
     const wave = 30 + Math.round(6 * Math.sin(ago / 6)) + (ago % 5);
     const add = (key: string, name: string, count: number) =>
       client.hincrby(key, `${Math.floor(at / 60_000)}:${name}`, count);
     await Promise.all(
-      RATE_LIMITS.flatMap((name) => [
-        add(keys.rateLimitMinutes(name, at), 'granted', 9 * wave),
-        add(keys.rateLimitMinutes(name, at), 'used:i', 4500 * wave),
+      RATE_LIMITS.flatMap((name, index) => [
+        add(keys.rateLimitMinutes(name, at), 'granted', (3 - 2 * index) * wave + (ago % 7)),
+        add(keys.rateLimitMinutes(name, at), 'used:i', (4900 - 3400 * index) * wave),
       ]),
     );
-    if (ago === 0) break;
     await Promise.all([
       add(keys.queueMinutes(support, at), 'done', 12 + (ago % 4)),
       add(keys.queueMinutes(documents, at), 'done', wave),
