@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import type { Locator, Page } from 'playwright-core';
 
+import { ndvOf } from '../e2e/editorSteps';
+
 const FOLDER = join(__dirname, '../../docs/images');
 export const STILL = { animations: 'disabled', caret: 'hide' } as const;
 
@@ -22,75 +24,73 @@ const HIDDEN = [
   // In workflows with several triggers, the Execute button has a dropdown next to it.
   '[data-test-id="execute-workflow-button"] ~ *',
   ':has(> [data-test-id="execute-workflow-button"]) ~ *',
-  'div:has(> [role="radiogroup"])',
   '[data-test-id="floating-nodes"]',
   '.el-notification',
 ];
-const HIDE = { content: `${HIDDEN.join(', ')} { visibility: hidden !important; }` };
+const STYLE = `
+  ${HIDDEN.join(', ')} { visibility: hidden !important; }
+  /* n8n's mode selector has a fixed width, which cuts off "By Name". */
+  :has(> [data-test-id="rlc-mode-selector"]) { flex: 0 0 112px !important; }
+`;
+
+/** Distances in px. */
+type Margins = Readonly<Record<'left' | 'right' | 'top' | 'bottom', number>>;
+
+const MARGINS: Margins = { left: 16, right: 16, top: 16, bottom: 16 };
+const NO_MARGINS: Margins = { left: 0, right: 0, top: 0, bottom: 0 };
 
 export const fileOf = (name: string) => join(FOLDER, `${name}.png`);
 
-async function show(page: Page, workflowId: string, nodes: number): Promise<void> {
-  await page.goto(`/workflow/${workflowId}`);
-  await page
-    .getByTestId('canvas-node')
-    .nth(nodes - 1)
-    .waitFor();
+/** Locates the list of all fields in the open node form. */
+export const fieldsOf = (page: Page): Locator =>
+  ndvOf(page).getByTestId('node-parameters').locator('.parameter-input-list-wrapper').first();
+
+/** Prepares n8n's editor for a screenshot: hides its controls and hover effects, and lets it finish rendering. */
+export async function settle(page: Page): Promise<void> {
+  await page.mouse.move(0, 0);
+  await page.addStyleTag({ content: STYLE });
+  // A fixed wait is needed: n8n loads some inputs lazily and then fills in the credential, with no event to wait for.
+  await page.waitForTimeout(1500);
 }
 
-/** Zooms the workflow to fit the canvas, and hides n8n's controls. */
-async function fit(page: Page): Promise<void> {
-  await page.getByTestId('zoom-to-fit').click();
-  await page.addStyleTag(HIDE);
+/** Captures the rectangle around `parts`. */
+export async function capture(
+  page: Page,
+  name: string,
+  parts: readonly Locator[],
+  margins?: Margins,
+): Promise<void> {
+  await page.screenshot({ path: fileOf(name), clip: await boxAround(parts, margins), ...STILL });
 }
 
-export async function drawCanvas(page: Page, workflowId: string, nodes: number, name: string) {
-  await show(page, workflowId, nodes);
-  await fit(page);
-  await page.getByTestId('canvas-wrapper').screenshot({ path: fileOf(name), ...STILL });
+/** Captures `panels`, cropped just below the element `last`. */
+export async function captureDownTo(
+  page: Page,
+  name: string,
+  panels: readonly Locator[],
+  last: Locator,
+): Promise<void> {
+  const [box, end] = [await boxAround(panels, NO_MARGINS), await boxAround([last], NO_MARGINS)];
+  const clip = { ...box, height: end.y + end.height + 12 - box.y };
+  await page.screenshot({ path: fileOf(name), clip, ...STILL });
 }
 
-/** Margins around the nodes in cropped screenshots, in px. */
-const AROUND = { left: 50, right: 90, above: 40, below: 65 };
-
-export async function drawNodes(page: Page, workflowId: string, nodes: number, name: string) {
-  await show(page, workflowId, nodes);
-  await drawShown(page, name);
-}
-
-/** Captures the open workflow, cropped to its nodes, including any results of its last execution. */
-export async function drawShown(page: Page, name: string): Promise<void> {
-  await fit(page);
-  const canvas = await boxOf(page.getByTestId('canvas-wrapper'));
-  const boxes = await Promise.all((await page.getByTestId('canvas-node').all()).map(boxOf));
-  const left = Math.min(...boxes.map(({ x }) => x)) - AROUND.left;
-  const right = Math.max(...boxes.map(({ x, width }) => x + width)) + AROUND.right;
-  const top = Math.min(...boxes.map(({ y }) => y)) - AROUND.above;
-  const bottom = Math.max(...boxes.map(({ y, height }) => y + height)) + AROUND.below;
-  const x = Math.max(left, canvas.x);
-  const y = Math.max(top, canvas.y);
-  const clip = {
+/** Returns the smallest rectangle that contains every visible match of `parts`, plus the margins. */
+export async function boxAround(parts: readonly Locator[], { left, right, top, bottom } = MARGINS) {
+  const boxes = (await Promise.all(parts.map(boxesOf))).flat();
+  const x = Math.min(...boxes.map((box) => box.x)) - left;
+  const y = Math.min(...boxes.map((box) => box.y)) - top;
+  return {
     x,
     y,
-    width: Math.min(right, canvas.x + canvas.width) - x,
-    height: Math.min(bottom, canvas.y + canvas.height) - y,
+    width: Math.max(...boxes.map((box) => box.x + box.width)) + right - x,
+    height: Math.max(...boxes.map((box) => box.y + box.height)) + bottom - y,
   };
-  await page.screenshot({ path: fileOf(name), clip, ...STILL });
 }
 
-/** Captures the panel `part`, cropped just below the element `last`. */
-export async function drawPart(page: Page, part: Locator, last: Locator, name: string) {
-  // Move the mouse away, so that no hover effects appear.
-  await page.mouse.move(0, 0);
-  await page.addStyleTag(HIDE);
-  const { x, y, width } = await boxOf(part);
-  const end = await boxOf(last);
-  const clip = { x, y, width, height: end.y + end.height + 24 - y };
-  await page.screenshot({ path: fileOf(name), clip, ...STILL });
-}
-
-export async function boxOf(part: Locator) {
-  const box = await part.boundingBox();
-  if (!box) throw new Error(`${part.toString()} is not shown`);
-  return box;
+async function boxesOf(part: Locator) {
+  const matches = await part.filter({ visible: true }).all();
+  if (matches.length === 0) throw new Error(`${part.toString()} is not shown`);
+  const boxes = await Promise.all(matches.map((match) => match.boundingBox()));
+  return boxes.filter((box) => box !== null);
 }

@@ -1,20 +1,30 @@
-import { join } from 'node:path';
+import type { Page } from 'playwright-core';
 
 import { closeIdlePublishers } from '../../src/rabbitmq/publisher';
-import { closeIdleRedisClients } from '../../src/redis/client';
+import { closeIdleRedisClients, withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
 import { settingsFor } from '../bench/shared/benchmark';
-import { startScene } from '../support/dashboardScene';
+import { type Scene, startScene } from '../support/dashboardScene';
 import { launchBrowser } from '../support/editor';
 import { startOwning } from '../support/owned';
 import { connectPlainBroker } from '../support/plainRabbitmq';
 import { startRabbitMq } from '../support/rabbitMq';
 import { startRedis } from '../support/redis';
+import { capture, fileOf } from './camera';
+import { useRateLimits } from './llmTraffic';
 
-const IMAGES = join(__dirname, '../../docs/images');
-const SCREENS = ['swarm', 'overview', 'tasks-retrying', 'task', 'costs'];
+const WIDTH = 1440;
+const SCREENS = [
+  'rate-limits',
+  'overview',
+  'tasks-retrying',
+  'task',
+  'dead-letters',
+  'costs',
+  'swarm',
+];
 
-/** Captures the screenshots for docs/reference/operations/dashboard.md. */
+/** Captures the dashboard's screens with sample data. */
 export async function drawDashboard(): Promise<void> {
   const running = await startOwning(async ({ own, onStop, stop }) => {
     const [rabbit, redisServer] = await Promise.all([own(startRabbitMq()), own(startRedis())]);
@@ -37,26 +47,47 @@ export async function drawDashboard(): Promise<void> {
     onStop(() => server.close());
     const browser = await launchBrowser();
     onStop(() => browser.close());
-    const { screens } = await own(startScene({ ...servers, plain }, { paceMs: 8000 }));
+    const { screens } = await own(
+      startScene({ ...servers, plain }, { paceMs: 8000, retryMs: 40_000 }),
+    );
+    await withRedis(servers.redis, useRateLimits);
     const page = await browser.newPage({
       baseURL: server.url,
-      viewport: { width: 1440, height: 800 },
+      viewport: { width: WIDTH, height: 800 },
     });
     await page.goto(server.loginUrl ?? '');
     await page.getByLabel('Your name').fill('operator');
     await page.getByText('Open dashboard').click();
     await page.waitForSelector('#queues');
-    for (const name of SCREENS) {
-      await page.setViewportSize({ width: 1440, height: 800 });
-      await page.goto(screens[name] ?? '');
-      // Resize the viewport to the page height, because the sidebar is only as tall as the viewport.
-      await page.setViewportSize({
-        width: 1440,
-        height: await page.evaluate<number>('document.body.scrollHeight'),
-      });
-      await page.screenshot({ path: join(IMAGES, `dashboard-${name}.png`) });
-    }
+    await drawScreens(page, screens);
     return { stop };
   });
   await running.stop();
+}
+
+async function drawScreens(page: Page, screens: Scene['screens']): Promise<void> {
+  // The default period, the current month, is almost empty on its first days.
+  const paths: Scene['screens'] = { ...screens, costs: 'costs?days=35' };
+  for (const name of SCREENS) {
+    await open(page, paths[name]);
+    await page.screenshot({ path: fileOf(`dashboard-${name}`) });
+  }
+
+  await open(page, screens.swarm);
+  // Pause live updates, which would bring back the list of problems between the figures and the timeline.
+  await page.locator('#live').click();
+  await page.evaluate(`document.querySelector('[aria-label="Problems"]').remove()`);
+  await capture(page, 'swarm-timeline', [page.locator('main .head, main .card')]);
+
+  await open(page, 'cancel-all?queue=enrichment');
+  await capture(page, 'dashboard-cancel-all', [page.locator('h1, main form')]);
+}
+
+async function open(page: Page, path = ''): Promise<void> {
+  await page.setViewportSize({ width: WIDTH, height: 600 });
+  await page.goto(path);
+  // Resize the viewport to the page height, because the sidebar is only as tall as the viewport.
+  const height = await page.evaluate<number>('document.body.scrollHeight');
+  await page.setViewportSize({ width: WIDTH, height });
+  await page.mouse.move(0, 0);
 }

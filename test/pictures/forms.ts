@@ -1,102 +1,109 @@
-import type { Page } from 'playwright-core';
+import type { IDataObject } from 'n8n-workflow';
+import type { Locator, Page } from 'playwright-core';
 
-import { OPERATIONS } from '../../nodes/AgentSwarm/operations';
-import { closeForm, ndvOf, openNode } from '../e2e/editorSteps';
-import { openEditor } from '../support/editor';
-import { NEWEST_VERSION } from '../support/nodeVersions';
-import { startOwning } from '../support/owned';
-import { startSwarmWorld } from '../support/swarmWorld';
-import { draft, type NodeDraft } from '../support/workflowNodes';
-import { boxOf, fileOf, STILL } from './camera';
+import { byName } from '../../scripts/demo/workflows';
+import { ndvOf, openNode } from '../e2e/editorSteps';
+import { draft, inTurn, type NodeDraft } from '../support/workflowNodes';
+import { capture, fieldsOf, settle } from './camera';
+import { type KnownCredentials, type Picture, type Pictures, show } from './studio';
+import { builtIn, fanOutAndJoin, modelOf, ownNode } from './workflows';
 
-const nodeOf =
-  (prefix: string) =>
-  (name: string, type: string, parameters: object = {}, typeVersion = NEWEST_VERSION) =>
-    ({ name, type: `${prefix}.${type}`, typeVersion, parameters }) as NodeDraft;
-const own = nodeOf('n8n-nodes-agent-swarm');
-const base = nodeOf('n8n-nodes-base');
+interface Form {
+  readonly node: (known: KnownCredentials) => NodeDraft;
+  /** The node's input item, from which n8n previews the values of expressions. */
+  readonly input?: IDataObject;
+  /** Crops the form to the span of the fields with these labels. By default, the whole form is shown. */
+  readonly labels?: readonly (string | RegExp)[];
+}
 
-const operationsOf = (...resources: (keyof typeof OPERATIONS)[]): NodeDraft[] =>
-  resources.flatMap((resource) =>
-    Object.entries<{ action: string }>(OPERATIONS[resource]).map(([operation, { action }]) =>
-      own(action, 'agentSwarm', { resource, operation }),
-    ),
-  );
+const fieldCalled = (page: Page, label: string | RegExp): Locator =>
+  ndvOf(page)
+    .getByTestId('parameter-item')
+    .filter({ has: page.getByText(label, { exact: true }), visible: true })
+    .first();
 
-/** The nodes in each image. This package's forms appear next to the most similar built-in forms. */
-const SHEETS: Record<string, NodeDraft[]> = {
-  triggers: [
-    base('n8n: RabbitMQ Trigger', 'rabbitmqTrigger', {}, 1),
-    own('Agent Swarm Trigger', 'agentSwarmTrigger'),
-    own('Swarm Monitor Trigger', 'agentSwarmMonitorTrigger'),
-    base(
-      'n8n: HTTP Request with an option',
-      'httpRequest',
-      { options: { batching: { batch: {} } } },
-      4.2,
-    ),
-    own('Trigger with an option', 'agentSwarmTrigger', { options: { batching: { values: {} } } }),
-    base('n8n: Kafka Trigger', 'kafkaTrigger', {}, 1.1),
-  ],
-  parallel: [
-    base('n8n: Execute Sub-workflow', 'executeWorkflow', {}, 1.2),
-    own('Run in Parallel', 'runInParallel'),
-  ],
-  model: [
-    nodeOf('@n8n/n8n-nodes-langchain')('n8n: OpenAI Chat Model', 'lmChatOpenAi', {}, 1.3),
-    own('Rate-Limited Chat Model', 'rateLimitedChatModel'),
-  ],
-  tasks: [base('n8n: RabbitMQ', 'rabbitmq', {}, 1.1), ...operationsOf('task')],
-  queues: [
-    base('n8n: Postgres', 'postgres', { operation: 'select' }, 2.6),
-    ...operationsOf('deadLetter', 'queue', 'group', 'cost'),
-  ],
-  limits: [
-    base('n8n: Redis', 'redis', { operation: 'set' }, 1),
-    ...operationsOf('payload', 'rateLimit'),
-  ],
+const formOf =
+  ({ node: build, input, labels }: Form): Picture =>
+  async (studio, name) => {
+    const { page, known } = studio;
+    const node = build(known);
+    const fed = (json: IDataObject) => ({
+      ...draft(name, [builtIn('Start', 'manualTrigger', 1), node], inTurn('Start', node.name)),
+      pinData: { Start: [{ json }] },
+    });
+    await show(studio, input ? fed(input) : draft(name, [node], []), { width: 1500, height: 1600 });
+    await openNode(page, node.name);
+    await fieldsOf(page).waitFor();
+    await settle(page);
+    const parts = labels?.map((label) => fieldCalled(page, label)) ?? [fieldsOf(page)];
+    await capture(page, name, parts, { left: 15, right: 15, top: 10, bottom: 10 });
+  };
+
+const trigger = (queue: string, parameters: object) => (known: KnownCredentials) =>
+  ownNode(known, 'Agent Swarm Trigger', 'agentSwarmTrigger', {
+    queue: byName(queue),
+    ...parameters,
+  });
+
+const dispatch = (queue: string, parameters: object) => (known: KnownCredentials) =>
+  ownNode(known, 'Dispatch', 'agentSwarm', { queue: byName(queue), ...parameters });
+
+/** Node forms, filled in with the values that the guides use. */
+export const FORMS: Pictures = {
+  'form-dispatch': formOf({
+    node: dispatch('documents', {}),
+    input: { text: 'Invoices are due in 30 days.' },
+    labels: ['Resource', 'Intent'],
+  }),
+  'form-idempotency-key': formOf({
+    node: dispatch('orders', { deduplicateBy: 'task_id', taskId: '=order-{{ $json.id }}' }),
+    input: { id: 7, total: 129 },
+    labels: ['Deduplicate By', /^A task with the same value/],
+  }),
+  'form-retries': formOf({
+    node: trigger('documents', {
+      retries: {
+        ifRunFails: 'retry',
+        retryFrom: 'failed_node',
+        maxAttempts: 5,
+        initialBackoffSeconds: 10,
+      },
+    }),
+    labels: ['Retries'],
+  }),
+  'form-budget': formOf({
+    node: trigger('documents', { budget: { maxCostPerDay: 20, maxCostPerTask: 0.5 } }),
+    labels: ['Budget'],
+  }),
+  'form-conversations': formOf({
+    node: trigger('chats', {
+      options: {
+        conversations: {
+          values: { conversationFrom: 'data.message.chat.id', textFrom: 'data.message.text' },
+        },
+      },
+    }),
+    labels: ['Options'],
+  }),
+  'form-tenants': formOf({
+    node: trigger('customers', { tenants: { values: { tenantAtOnce: 2 } } }),
+    labels: ['Tenants'],
+  }),
+  'form-limits': formOf({
+    node: (known) =>
+      ownNode(known, 'Rate-Limited Chat Model', 'rateLimitedChatModel', {
+        limits: { requestsPerMinute: 500, tokensPerMinute: 200_000, requestsPerDay: 10_000 },
+      }),
+    labels: ['Limits'],
+  }),
+  'form-flex': formOf({
+    node: (known) => modelOf(known, { serviceTier: 'flex' }),
+    labels: ['Model', 'Options'],
+  }),
+  'swarm-fan-out': formOf({
+    node: (known) =>
+      fanOutAndJoin(known).parent.nodes.find(({ name }) => name === 'Fan Out') as NodeDraft,
+    input: { text: '["Wind power", "Solar power"]' },
+    labels: ['Operation', 'Options'],
+  }),
 };
-
-/**
- * Captures the side-by-side images of node forms.
- *
- * @param only the names of the images to capture; all if empty
- */
-export async function drawForms(only: readonly string[]): Promise<void> {
-  const running = await startOwning(async ({ own, stop }) => {
-    const { n8n } = await own(startSwarmWorld({ mode: 'single' }));
-    const { page } = await own(openEditor(n8n, { height: 1300 }));
-    for (const [name, nodes] of Object.entries(SHEETS)) {
-      if (only.length > 0 && !only.includes(name)) continue;
-      const { id } = await n8n.api.createWorkflow(draft(name, nodes, []));
-      await page.goto(`/workflow/${id}`);
-      const figures: string[] = [];
-      for (const node of nodes) figures.push(await figureOf(page, node.name));
-      const sheet = await page.context().newPage();
-      await sheet.setContent(
-        `<main style="display: flex; flex-wrap: wrap; gap: 16px; padding: 16px; width: 1740px; font-family: sans-serif">${figures.join('')}</main>`,
-      );
-      await sheet.locator('main').screenshot({ path: fileOf(`forms-${name}`) });
-      await sheet.close();
-    }
-    return { stop };
-  });
-  await running.stop();
-}
-
-async function figureOf(page: Page, name: string): Promise<string> {
-  await openNode(page, name);
-  const fields = ndvOf(page).getByTestId('node-parameters');
-  await fields.getByTestId('parameter-item').first().waitFor();
-  await page.mouse.move(0, 0);
-  // A fixed wait is needed: n8n loads some inputs lazily and then fills in the credential, with no event to wait for.
-  await page.waitForTimeout(1500);
-  const { x, y, width } = await boxOf(fields);
-  const list = await boxOf(fields.locator('.parameter-input-list-wrapper').first());
-  const png = await page.screenshot({
-    clip: { x, y, width, height: list.y + list.height + 12 - y },
-    ...STILL,
-  });
-  await closeForm(page);
-  return `<div><h3>${name}</h3><img style="outline: 1px solid #ccc" src="data:image/png;base64,${png.toString('base64')}"></div>`;
-}
