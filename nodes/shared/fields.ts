@@ -136,7 +136,8 @@ export const field = {
       default: { mode: 'name', value: '' },
       modes: [
         { displayName: 'From List', name: 'list', type: 'list', typeOptions },
-        { displayName: 'By Name', name: 'name', type: 'string', placeholder },
+        // n8n's mode selector is too narrow for "By Name".
+        { displayName: 'Name', name: 'name', type: 'string', placeholder },
       ],
       ...others,
     });

@@ -9,7 +9,7 @@ type Node = WorkflowDraft['nodes'][number];
 const TRIGGER = 'n8n-nodes-agent-swarm.agentSwarmTrigger';
 const EXAMPLES = resolve(__dirname, '../../examples');
 
-/** Builds the parameter value that n8n stores for a resource locator in By Name mode. */
+/** Builds the parameter value that n8n stores for a resource locator in Name mode. */
 export const byName = (value: string) => ({ __rl: true, mode: 'name', value });
 
 /** Credential references, keyed by credential type. */

@@ -79,11 +79,11 @@ export async function choose(page: Page, field: string, value: string): Promise<
   await pick(select, items.getByText(value, { exact: true }));
 }
 
-/** Switches a resource locator field to By Name, and types a value. */
+/** Switches a resource locator field to Name, and types a value. */
 export async function typeName(page: Page, field: string, value: string): Promise<void> {
   const locator = ndvOf(page).getByTestId(`parameter-input-${field}`);
   const mode = locator.getByTestId('rlc-mode-selector');
-  if ((await mode.locator('input').inputValue()) !== 'By Name') {
+  if ((await mode.locator('input').inputValue()) !== 'Name') {
     await pick(mode, page.getByTestId('mode-name').filter({ visible: true }));
   }
   await locator.getByTestId('rlc-input').fill(value);

@@ -27,11 +27,7 @@ const HIDDEN = [
   '[data-test-id="floating-nodes"]',
   '.el-notification',
 ];
-const STYLE = `
-  ${HIDDEN.join(', ')} { visibility: hidden !important; }
-  /* n8n's mode selector has a fixed width, which cuts off "By Name". */
-  :has(> [data-test-id="rlc-mode-selector"]) { flex: 0 0 112px !important; }
-`;
+const STYLE = `${HIDDEN.join(', ')} { visibility: hidden !important; }`;
 
 /** Distances in px. */
 type Margins = Readonly<Record<'left' | 'right' | 'top' | 'bottom', number>>;
