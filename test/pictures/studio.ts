@@ -48,6 +48,8 @@ export const startStudio = (): Promise<Studio> =>
       s3: await named('S3', 's3', { endpoint: provider.url, region: 'any' }),
     };
     const { page } = await own(openEditor(world.n8n, WINDOW));
+    // Otherwise n8n's first-time tip about pinning covers the output of a trigger.
+    await page.addInitScript("localStorage.setItem('N8N_PIN_DATA_DISCOVERY_NDV', 'true')");
     return { page, world, provider, known, stop };
   });
 
