@@ -164,7 +164,11 @@ test('a held task is dead-lettered at its deadline, and can be canceled', async 
 });
 
 test("payloads, records and cancellations outlive a month's hold, also of a backlog that waited for its tenant", async () => {
-  const trigger = await consume(new TestHost(() => undefined), { tenantAtOnce: 1 });
+  let spend = () => {};
+  const spent = new Promise<void>((resolve) => (spend = resolve));
+  // Either trigger may run the trial, and must reject it so that its task is held again.
+  const rejecting = () => hostOf((item) => spent.then(() => reject(item, { tenant: 'acme' })));
+  const trigger = await consume(rejecting(), { tenantAtOnce: 1 });
   const { claim } = await onQueue((redis) => storePayload(redis, { kind: 'json', value: 1 }));
   await send(numbered('a', 20), { tenant: 'acme' });
   await world.publishSigned(
@@ -173,8 +177,7 @@ test("payloads, records and cancellations outlive a month's hold, also of a back
     { [HEADER.claims]: claim },
   );
   await until('the backlog waits', async () => (await statusOf('file')).waits_for === 'tenant');
-  const [run] = trigger.host.runs;
-  run?.end(await reject(run.items[0] as DeliveryItem, { tenant: 'acme' }));
+  spend();
   await untilHeld('file');
   const keys = await onQueue(async (redis, queueId) => {
     await cancelByName(redis, { queueId, key: 'unknown', kinds: ['key'] }, { stop: false });
@@ -193,7 +196,7 @@ test("payloads, records and cancellations outlive a month's hold, also of a back
 
   // A later period: the task is still in its overflow queue, and its data is about to expire.
   for (const key of keys) await client.pexpire(key, DAY_MS);
-  await consume(hostOf((item) => reject(item, { tenant: 'acme' })));
+  await consume(rejecting());
   await until('the data is kept again', areKept);
 });
 
