@@ -220,7 +220,11 @@ function readProperties(
   fields: readonly INodeProperties[],
   path: string,
 ): Read<object> {
-  const reads = fields.map((field) => [field.name, readField(parameters, field, path)] as const);
+  // `splitByVersion` defines some fields twice. Read each name once, so that its expression is evaluated once.
+  const byName = new Map(fields.map((field) => [field.name, field]));
+  const reads = [...byName].map(
+    ([name, field]) => [name, readField(parameters, field, path)] as const,
+  );
   return (index) => Object.fromEntries(reads.map(([name, read]) => [name, read(index)]));
 }
 

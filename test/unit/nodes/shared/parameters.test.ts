@@ -7,6 +7,7 @@ import {
   type INodeParameters,
 } from 'n8n-workflow';
 
+import { field, readFields } from '../../../../nodes/shared/fields';
 import {
   type ParameterContext,
   Parameters,
@@ -232,4 +233,21 @@ describe('the fast path for simple expressions', () => {
   ])('does not apply to %s', (raw) => {
     expect(shortCut(raw)).toBeUndefined();
   });
+});
+
+test('a field with a definition for each node version evaluates its expression once per item', () => {
+  const form = {
+    tenant: field.text('Tenant', 'New', {
+      oldWording: { before: 'inheritsTenant', description: 'Old' },
+    }),
+    options: field.options({
+      from: field.text('From', 'Both', {
+        newDefault: { since: 'retriesFromFailedNode', value: 'new' },
+      }),
+    }),
+  };
+  const given = { tenant: '={{ f() }}', options: { from: '={{ f() }}' } };
+  const { asked, parameters } = formOf(given, [{}], () => 'value');
+  expect(readFields(parameters, form)(0)).toEqual({ tenant: 'value', options: { from: 'value' } });
+  expect(asked).toEqual(['tenant@0', 'options.from@0']);
 });
