@@ -33,7 +33,7 @@ export interface FrozenField {
   readonly group?: string;
   /** The label of a collection that has no counterpart in the current form. */
   readonly label?: string;
-  /** A note below the field, where these versions differ from what the copied description says. */
+  /** Text shown below the field. Use it if the description, copied from the current form, is wrong for versions 1 to 2.1. */
   readonly hint?: string;
   readonly toolDefault?: string | number;
   readonly newDefault?: Property['newDefault'];

@@ -19,7 +19,10 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * not save a value that equals it.
    */
   readonly newDefault?: { readonly since: Difference; readonly value: INodeProperties['default'] };
-  /** The wording in the node versions that lack a difference, so that the newest form need not mention them. */
+  /**
+   * Overrides `description` or `hint` in older node versions. `before` names a change in `versions.ts`, and the versions
+   * before that change show this text.
+   */
   readonly oldWording?: { readonly before: Difference } & Pick<
     INodeProperties,
     'description' | 'hint'
@@ -136,7 +139,7 @@ export const field = {
       default: { mode: 'name', value: '' },
       modes: [
         { displayName: 'From List', name: 'list', type: 'list', typeOptions },
-        // n8n's mode selector is too narrow for "By Name".
+        // Keep this label short: the dropdown beside the input has a fixed width, and cuts off "By Name".
         { displayName: 'Name', name: 'name', type: 'string', placeholder },
       ],
       ...others,

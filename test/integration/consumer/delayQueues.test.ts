@@ -83,8 +83,8 @@ test('a delayed message of normal priority is not starved by high-priority messa
 });
 
 test('delayed messages survive a crash of RabbitMQ', async () => {
-  // Shorten the confirm timeout, as docs/reference/behaviour/guarantees.md recommends. With the default, a message that becomes
-  // due while RabbitMQ is starting is delayed by minutes.
+  // Shorten the confirm timeout, as docs/reference/operations/servers.md recommends. With the default, a message that
+  // becomes due while RabbitMQ is starting is delayed by minutes.
   const settings = { dead_letter_worker_publisher_confirm_timeout: 500 };
   const rabbit = await startRabbitMq({ settings });
   try {

@@ -20,8 +20,7 @@ import { startRabbitMq, type RabbitMq } from '../../support/rabbitMq';
 import { startConsumer, TestHost } from '../../support/world';
 
 /**
- * The fuzzed messages use a fixed seed by default. `RANDOM_SECONDS=600` fuzzes for that long with a new seed (see
- * docs/reference/benchmarks.md).
+ * The fuzzed messages use a fixed seed by default. `RANDOM_SECONDS=600` fuzzes for that long with a new seed.
  */
 const { RANDOM_SECONDS, RANDOM_SEED = RANDOM_SECONDS ? Date.now() % 1_000_000 : 1 } = process.env;
 const SECONDS = Number(RANDOM_SECONDS ?? 10);

@@ -24,7 +24,7 @@ import type { Entry } from './entry';
 import { byRank, insert } from './line';
 import type { Command, LaneHead, LaneInput, Surroundings } from './protocol';
 
-/** The backlog in memory holds four deliveries per concurrency slot, within the two bounds below. */
+/** How many deliveries may wait in memory per unit of prefetch. `backlogCapacityFor` clamps the total. */
 const PLACES_PER_SLOT = 4;
 const MIN_CAPACITY = 32;
 export const MAX_CAPACITY = 400;

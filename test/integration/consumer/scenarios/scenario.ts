@@ -64,8 +64,8 @@ export function runScenario(plan: Plan): Promise<Outcome> {
 }
 
 async function startServers(plan: Plan, { own, onStop }: Resources): Promise<Servers> {
-  // Apply the RabbitMQ setting that docs/reference/behaviour/guarantees.md recommends. Without it, delayed messages arrive three
-  // minutes late after a RabbitMQ restart.
+  // Apply the RabbitMQ setting that docs/reference/operations/servers.md recommends. Without it, delayed messages
+  // arrive three minutes late after a RabbitMQ restart.
   const settings = { dead_letter_worker_publisher_confirm_timeout: 5000 };
   const rabbit = hasFault(plan, 'restart_rabbitmq')
     ? await own(startRabbitMq({ settings }))
