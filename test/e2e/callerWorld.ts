@@ -4,7 +4,7 @@ import type { ExecutionFilter } from '../support/n8nRecords';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { untilWithBackoff } from '../support/until';
-import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../support/workflowNodes';
+import { builtIn, draft, inTurn, type NodeDraft, nodesOf, publish } from '../support/workflowNodes';
 
 /**
  * Keeps tasks running until the test calls `open(name)`. Each task sends a request to the test's HTTP server, and this
@@ -35,9 +35,6 @@ export class Gates {
     return gate;
   }
 }
-
-const builtIn = (name: string, type: string, typeVersion: number, parameters: object) =>
-  ({ name, type: `n8n-nodes-base.${type}`, typeVersion, parameters }) as NodeDraft;
 
 /** Returns node builders and test steps for workflows whose caller waits for Run in Parallel. */
 export function callerSteps({ n8n, credentials, witness }: SwarmWorld) {

@@ -2,20 +2,13 @@ import type { SharedMode } from '../support/sharedN8n';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { until } from '../support/until';
-import { draft, inTurn, type NodeDraft, publish } from '../support/workflowNodes';
+import { builtIn, draft, inTurn, type NodeDraft, publish } from '../support/workflowNodes';
 import { callerSteps } from './callerWorld';
 
 jest.setTimeout(240_000);
 
 let world: SwarmWorld;
 let steps: ReturnType<typeof callerSteps>;
-
-const builtIn = (
-  name: string,
-  type: string,
-  typeVersion: number,
-  parameters: NodeDraft['parameters'],
-): NodeDraft => ({ name, type: `n8n-nodes-base.${type}`, typeVersion, parameters });
 
 const dispatch = (): NodeDraft => ({
   ...steps.node.task('Dispatch', 'dispatch', { queue: 'agents', options: { delaySeconds: 3600 } }),

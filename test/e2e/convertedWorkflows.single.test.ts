@@ -1,10 +1,15 @@
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 
 import { NEWEST_VERSION } from '../support/nodeVersions';
-import { REPOSITORY } from '../support/swarmWorld';
-import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import { textOf } from '../support/pages';
+import {
+  builtIn,
+  draft,
+  inTurn,
+  type Link,
+  type NodeDraft,
+  publish,
+} from '../support/workflowNodes';
 import {
   agentWith,
   type AgentWorld,
@@ -18,7 +23,7 @@ import { callerSteps } from './callerWorld';
 // Follows docs/guides/convert-a-workflow.md, with the caller's branch and the worker on one canvas.
 jest.setTimeout(300_000);
 
-const GUIDE = readFileSync(join(REPOSITORY, 'docs/guides/convert-a-workflow.md'), 'utf8');
+const GUIDE = textOf('docs/guides/convert-a-workflow.md');
 const TRIGGER = 'Agent Swarm Trigger';
 /** The mock provider rejects a prompt with this text. */
 const REJECTED = 'task_id: rejected';
@@ -62,14 +67,10 @@ const respond = (name: string, responseBody: string, responseCode: number): Node
   parameters: { respondWith: 'json', responseBody, options: { responseCode } },
 });
 
-const setOutput = (name: string, value: string): NodeDraft => ({
-  name,
-  type: 'n8n-nodes-base.set',
-  typeVersion: 3.4,
-  parameters: {
+const setOutput = (name: string, value: string): NodeDraft =>
+  builtIn(name, 'set', 3.4, {
     assignments: { assignments: [{ id: 'a', name: 'output', type: 'string', value }] },
-  },
-});
+  });
 
 const memory = (name: string, key: string): NodeDraft =>
   aiNode(name, 'memoryBufferWindow', 1.3, {

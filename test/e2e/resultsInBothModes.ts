@@ -6,7 +6,14 @@ import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { SharedMode } from '../support/sharedN8n';
 import { until } from '../support/until';
 import { atVersion } from '../support/nodeParameters';
-import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import {
+  builtIn,
+  draft,
+  inTurn,
+  type Link,
+  type NodeDraft,
+  publish,
+} from '../support/workflowNodes';
 import {
   agentRoot,
   type AgentWorld,
@@ -20,18 +27,6 @@ import {
 
 const PATIENCE_MS = 180_000;
 const UNSAVED = { saveDataSuccessExecution: 'none' } as const;
-
-const builtIn = (
-  name: string,
-  type: string,
-  typeVersion: number,
-  parameters: object,
-): NodeDraft => ({
-  name,
-  type: `n8n-nodes-base.${type}`,
-  typeVersion,
-  parameters: parameters as NodeDraft['parameters'],
-});
 
 /** Replaces each item with the value of an expression. */
 const set = (name: string, expression: string): NodeDraft =>

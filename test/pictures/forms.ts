@@ -3,10 +3,10 @@ import type { Locator, Page } from 'playwright-core';
 
 import { byName } from '../../scripts/demo/workflows';
 import { ndvOf, openNode } from '../e2e/editorSteps';
-import { draft, inTurn, type NodeDraft } from '../support/workflowNodes';
+import { builtIn, draft, inTurn, type NodeDraft } from '../support/workflowNodes';
 import { capture, fieldsOf, settle } from './camera';
 import { type KnownCredentials, type Picture, type Pictures, show } from './studio';
-import { builtIn, fanOutAndJoin, modelOf, ownNode } from './workflows';
+import { fanOutAndJoin, modelOf, ownNode } from './workflows';
 
 interface Form {
   readonly node: (known: KnownCredentials) => NodeDraft;

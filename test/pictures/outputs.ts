@@ -1,10 +1,10 @@
 import { byName } from '../../scripts/demo/workflows';
 import { execute, ndvOf, openNode, openRan, output } from '../e2e/editorSteps';
 import { watchTasks } from '../support/watchTasks';
-import { draft, inTurn, publish } from '../support/workflowNodes';
+import { builtIn, draft, inTurn, publish } from '../support/workflowNodes';
 import { captureDownTo, settle } from './camera';
 import { type Picture, type Pictures, show, type Studio } from './studio';
-import { builtIn, fanOutAndJoin, ownNode, withoutNotes } from './workflows';
+import { fanOutAndJoin, ownNode, withoutNotes } from './workflows';
 
 const REVIEW = { id: 7, text: 'Nobody answers my emails.' };
 

@@ -1,7 +1,7 @@
 import { byName, personalise, readExample } from '../../scripts/demo/workflows';
 import type { WorkflowDraft } from '../support/n8nRecords';
 import { NEWEST_VERSION } from '../support/nodeVersions';
-import { draft, inTurn, type NodeDraft, nodesOf } from '../support/workflowNodes';
+import { builtIn, draft, inTurn, type NodeDraft, nodesOf } from '../support/workflowNodes';
 import type { KnownCredentials } from './studio';
 
 const AGENT = 'AI Agent';
@@ -15,9 +15,6 @@ export async function withoutNotes(file: string, known: KnownCredentials): Promi
   const nodes = example.nodes.filter(({ type }) => type !== NOTE);
   return personalise({ ...example, nodes }, known, {});
 }
-
-export const builtIn = (name: string, type: string, typeVersion: number, parameters: object = {}) =>
-  ({ name, type: `n8n-nodes-base.${type}`, typeVersion, parameters }) as NodeDraft;
 
 /** Builds a node of this package. Unlike the builders for tests, it leaves all other fields at their defaults. */
 export const ownNode = (

@@ -69,6 +69,14 @@ const base = (
   ...more,
 });
 
+/** Builds one of n8n's own nodes. `type` is its name without the package prefix, such as `set`. */
+export const builtIn = (
+  name: string,
+  type: string,
+  typeVersion: number,
+  parameters: object = {},
+): NodeDraft => base(name, `n8n-nodes-base.${type}`, typeVersion, parameters);
+
 /** Builds an If node that routes to output 0 if the two values are equal, and otherwise to output 1. */
 const when = (name: string, leftValue: string, rightValue: string | number): NodeDraft =>
   base(name, 'n8n-nodes-base.if', 2.2, {

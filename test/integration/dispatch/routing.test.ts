@@ -1,15 +1,10 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-
 import type { ExchangeType } from '../../../src/domain/settings';
+import { textOf } from '../../support/pages';
 import { dispatchAll } from '../../support/dispatchAll';
 import { integrationCtl } from '../../support/integrationServers';
 import { type RunningConsumer, TestHost, worldForEachTest } from '../../support/world';
 
-const DOCS = readFileSync(
-  join(__dirname, '../../../docs/reference/behaviour/scheduling-and-lookup.md'),
-  'utf8',
-);
+const DOCS = textOf('docs/reference/behaviour/scheduling-and-lookup.md');
 
 const world = worldForEachTest();
 

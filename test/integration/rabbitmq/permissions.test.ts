@@ -1,6 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
@@ -9,6 +6,7 @@ import { browse } from '../../../src/deadLetters/browse';
 import { discard } from '../../../src';
 import { replay } from '../../../src/deadLetters/replay';
 import { withRedisOf, withRedis } from '../../../src/redis/client';
+import { textOf } from '../../support/pages';
 import { dispatchAll } from '../../support/dispatchAll';
 import { failure } from '../../support/failingRuns';
 import { integrationCtl } from '../../support/integrationServers';
@@ -25,7 +23,7 @@ const QUEUE = 'documents';
  * single quotes removed.
  */
 function documented(command: string, page = 'reference/operations/servers.md'): string[][] {
-  const text = readFileSync(join(__dirname, '../../../docs', page), 'utf8');
+  const text = textOf(`docs/${page}`);
   const lines = text.split('\n').filter((line) => line.startsWith(command));
   return lines.map((line) =>
     [...line.slice(command.length).matchAll(/'([^']*)'|\S+/g)].map(
