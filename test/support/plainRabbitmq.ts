@@ -26,7 +26,7 @@ export interface PlainBroker {
   depth(queue: string): Promise<QueueDepth>;
   /**
    * Returns the number of unacked messages by querying the queue inside the Erlang node. AMQP does not expose this
-   * number, and RabbitMQ's statistics lag.
+   * number, and RabbitMQ's statistics lag. Waits while the queue has no leader, as happens just after it is declared.
    */
   unacked(queue: string): Promise<number>;
   /**
@@ -85,8 +85,11 @@ export async function connectPlainBroker(url: string, node: RabbitMqNode): Promi
     };
     return (await check(queue).catch(none)).consumers;
   };
-  const unacked = async (queue: string) =>
-    Number(await evaluate(node.consolePort, held(vhost, queue)));
+  const unacked = (queue: string) =>
+    until(`${queue} reports its unacked messages`, async () => {
+      const count = await evaluate(node.consolePort, held(vhost, queue));
+      return /^\d+$/.test(count) && Number(count);
+    });
   const send: PlainBroker['publishTo'] = (exchange, key, body, properties = {}) =>
     new Promise((resolve, reject) => {
       const all = { persistent: true, contentType: 'application/json', ...properties };

@@ -75,7 +75,7 @@ export async function openTenantQueue(
       const next = laneOf(queue, names.length - 1);
       if (await plain.exists(next)) names.push(next);
       let unacked = 0;
-      for (const name of names) unacked += (await plain.unacked(name)) || 0;
+      for (const name of names) unacked += await plain.unacked(name);
       maxUnacked = Math.max(maxUnacked, unacked);
       await delay(SAMPLE_EVERY_MS);
     }
