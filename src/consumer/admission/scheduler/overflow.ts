@@ -111,9 +111,12 @@ export class Overflow<E extends Entry> {
   /** Returns the lane that a new delivery must join to stay behind the tasks that wait for the same permits. */
   laneAhead(entry: E, group: string): string | undefined {
     const lane = this.laneOf(group);
-    const { waitedIn, isRetry, isRedelivered } = entry.arrival;
+    const { waitedIn, isRetry, isRedelivered, demands } = entry.arrival;
     if (!lane || waitedIn === group || isRetry) return undefined;
-    return !isRedelivered || isBehind(entry, lane) ? lane.name : undefined;
+    // A limit with its own group takes tasks out of this lane. If all of them went back, they would circle forever.
+    const mayBeEarlier =
+      isRedelivered || demands.slice(0, entry.granted).some(({ hasOwnGroup }) => hasOwnGroup);
+    return !mayBeEarlier || isBehind(entry, lane) ? lane.name : undefined;
   }
 
   /** Returns the lane of the entry's key, if it may hold earlier tasks. */

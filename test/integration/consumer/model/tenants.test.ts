@@ -172,6 +172,28 @@ test("a tenant's budget holds its tasks if it rejects a request after a Wait nod
   });
 });
 
+test.each<[string, Partial<Setup>, Partial<TaskPlan>, string]>([
+  ["the queue's budget", {}, {}, ''],
+  ["the tenant's budget", {}, {}, 'acme'],
+  ['urgent tasks', {}, { isUrgent: true }, ''],
+  ['a shared key', { spillLanes: 4 }, { sharedKey: 'x' }, ''],
+  ['two triggers', { triggers: 2 }, {}, ''],
+])(
+  "a tenant's backlog runs if a budget is raised while the backlog moves between overflow queues (%s)",
+  async (_name, setup, plan, scope) => {
+    await expectRules(setup, async (simulation) => {
+      for (let sent = 0; sent < 20; sent += 1) simulation.send({ tenant: 'acme', ...plan });
+      await simulation.work();
+      const [execution] = simulation.running as [Execution];
+      await simulation.budgets.reject(execution, scope, 86_400_000, false);
+      await simulation.steps(execution.trigger, 30);
+      await simulation.budgets.raise();
+      await simulation.elapse(TICK_MS);
+      expect(simulation.executions.length).toBeGreaterThan(1);
+    });
+  },
+);
+
 describe('a tenant stays within its limits when', () => {
   test.each([1, 2])(
     'a task is redelivered, and its first execution reports a failure but keeps running (triggers: %i)',
