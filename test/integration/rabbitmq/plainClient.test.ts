@@ -13,7 +13,7 @@ test("the tests' plain client counts the unacked messages of queues that are sti
     const [count] = await Promise.all([world.plain.unacked(queue), declared]);
     return count;
   };
-  // RabbitMQ starts the queues' Raft servers one at a time, so most of these queues have to wait.
+  // Declare many queues at once, because on an idle broker a queue has its leader before it can be read.
   const queues = Array.from({ length: 20 }, (_, n) => `new-${n}`);
   try {
     expect(await Promise.all(queues.map(countWhileDeclaring))).toEqual(queues.map(() => 0));

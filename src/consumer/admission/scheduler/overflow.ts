@@ -113,7 +113,8 @@ export class Overflow<E extends Entry> {
     const lane = this.laneOf(group);
     const { waitedIn, isRetry, isRedelivered, demands } = entry.arrival;
     if (!lane || waitedIn === group || isRetry) return undefined;
-    // A limit with its own group takes tasks out of this lane. If all of them went back, they would circle forever.
+    // A budget hold (`hasOwnGroup`) moves tasks from this lane to its own. A task that the hold lets through returns only
+    // if this lane has earlier tasks. Otherwise no task would start, and all would move between the two lanes forever.
     const mayBeEarlier =
       isRedelivered || demands.slice(0, entry.granted).some(({ hasOwnGroup }) => hasOwnGroup);
     return !mayBeEarlier || isBehind(entry, lane) ? lane.name : undefined;
