@@ -20,6 +20,7 @@ void withPublisher(queue.broker, (publisher) =>
     publisher,
     withRedisOf(redis),
     {},
-    { onProgress: ({ replayed }) => replayed === after && process.kill(process.pid, 'SIGKILL') },
+    // RabbitMQ confirms several messages at once, so the reports can skip a count.
+    { onProgress: ({ replayed }) => replayed >= after && process.kill(process.pid, 'SIGKILL') },
   ),
 );
