@@ -194,7 +194,7 @@ describe('the documented example has the fields and types of the real output', (
     await finish(child);
     await until(
       'The join',
-      async () => 'joined_at' in (await run('group/get', { groupId, output: 'counts' })),
+      async () => (await run('group/get', { groupId, output: 'counts' })).joined_at !== undefined,
     );
     await runAndCompare('group/get', { groupId });
     await runAndCompare('group/get/counts', { groupId, output: 'counts' });
