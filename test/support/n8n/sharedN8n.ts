@@ -1,6 +1,6 @@
-import { listenOnLoopback, sendJson } from '../process/loopback';
 import { startN8n, type N8nOptions } from './n8n';
 import { startOwning } from '../process/owned';
+import { askLauncher, startLauncher, startOnce } from '../servers/launcher';
 import { startPostgres, type Postgres } from '../servers/postgres';
 import { startRabbitMq } from '../servers/rabbitMq';
 import { RARE_STATISTICS } from '../servers/rabbitMqHome';
@@ -29,9 +29,7 @@ export interface Shared {
   readonly queue: Shared['single'];
 }
 
-/**
- * The environment variable that gives Jest workers the launcher's URL. The launcher starts shared servers on demand.
- */
+/** The environment variable that gives Jest workers the launcher's URL. */
 const VARIABLE = 'AGENT_SWARM_SHARED';
 /**
  * n8n creates a V8 isolate for expressions whenever it runs an execution, reads a credential or publishes a workflow.
@@ -54,17 +52,10 @@ const ENV = {
   EXECUTIONS_DATA_SAVE_MANUAL_EXECUTIONS: 'true',
 };
 
-/**
- * Starts an HTTP service that launches each shared server when a test file first requests it, so that unused servers
- * never start.
- */
+/** Starts the launcher of the shared servers. */
 export function offerShared(): Promise<{ stop(): Promise<void> }> {
   return startOwning(async ({ own, stop }) => {
-    const once = <T>(start: () => Promise<T>) => {
-      let started: Promise<T> | undefined;
-      return () => (started ??= start());
-    };
-    const servers = once(async () => {
+    const servers = startOnce(async () => {
       const [broker, redisServer] = await Promise.all([
         own(startRabbitMq({ management: true, settings: RARE_STATISTICS })),
         own(startRedis()),
@@ -76,15 +67,15 @@ export function offerShared(): Promise<{ stop(): Promise<void> }> {
         redisServer: { host, port, url },
       };
     });
-    const postgres = once(() => own(startPostgres()));
+    const postgres = startOnce(() => own(startPostgres()));
     const n8n = async (options: N8nOptions) =>
       await own(startN8n({ packDist: REPOSITORY, env: ENV, ...options }));
-    const single = once(async () => {
+    const single = startOnce(async () => {
       // Start RabbitMQ and Redis before n8n, so that they are stopped after it.
       await servers();
       return await n8n({ mode: 'single' });
     });
-    const queue = once(async () => {
+    const queue = startOnce(async () => {
       const [{ redisServer }, database] = await Promise.all([servers(), postgres()]);
       // Run manual executions on workers, as n8n 3 always does in queue mode.
       const env = { ...ENV, ...KEEP_COMPLETED_JOBS, OFFLOAD_MANUAL_EXECUTIONS_TO_WORKERS: 'true' };
@@ -100,12 +91,7 @@ export function offerShared(): Promise<{ stop(): Promise<void> }> {
       single: () => session(single()),
       queue: () => session(queue()),
     };
-    const { url } = await own(
-      listenOnLoopback(async (request, response) => {
-        const name = request.url?.slice(1) as keyof Shared;
-        sendJson(response, 200, await offers[name]());
-      }),
-    );
+    const { url } = await own(startLauncher(offers));
     process.env[VARIABLE] = url;
     return { stop };
   });
@@ -115,7 +101,5 @@ export function offerShared(): Promise<{ stop(): Promise<void> }> {
 export async function shared<Name extends keyof Shared>(name: Name): Promise<Shared[Name]> {
   const url = process.env[VARIABLE];
   if (!url) throw new Error('End-to-end tests run as a Jest project: npm run test:e2e.');
-  const answer = await fetch(`${url}/${name}`);
-  if (!answer.ok) throw new Error(await answer.text());
-  return (await answer.json()) as Shared[Name];
+  return await askLauncher(url, name);
 }

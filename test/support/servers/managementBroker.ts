@@ -1,5 +1,6 @@
-import { listenOnLoopback, sendJson } from '../process/loopback';
+import { startOwning } from '../process/owned';
 import { integrationServers } from './integrationServers';
+import { askLauncher, startLauncher, startOnce } from './launcher';
 import { startRabbitMq, type RabbitMq } from './rabbitMq';
 import { deleteVhost, newVhost, rabbitMqCtl } from './rabbitMqNode';
 
@@ -11,24 +12,20 @@ import { deleteVhost, newVhost, rabbitMqCtl } from './rabbitMqNode';
 type Address = Required<Pick<RabbitMq, 'node' | 'port' | 'managementUrl'>>;
 type ManagementBroker = Address & Pick<RabbitMq, 'newVhost' | 'ctl'>;
 
-/** Serves the node's address to Jest's workers. The first request starts the node. */
-export async function offerManagementBroker(): Promise<{ url: string; stop(): Promise<void> }> {
+/** Starts the launcher of that node. */
+export function offerManagementBroker(): Promise<{ url: string; stop(): Promise<void> }> {
   // Refresh the statistics every 500 ms, so that the management API shows changes quickly.
   const settings = { collect_statistics_interval: 500 };
-  let starting: Promise<RabbitMq> | undefined;
-  const server = await listenOnLoopback(async (_request, response) => {
-    starting ??= startRabbitMq({ management: true, settings });
-    const { node, port, managementUrl } = await starting;
-    sendJson(response, 200, { node, port, managementUrl }, { connection: 'close' });
+  return startOwning(async ({ own, stop }) => {
+    const broker = startOnce(async () => {
+      const { node, port, managementUrl } = await own(
+        startRabbitMq({ management: true, settings }),
+      );
+      return { node, port, managementUrl };
+    });
+    const { url } = await own(startLauncher({ broker }));
+    return { url, stop };
   });
-  return {
-    url: server.url,
-    async stop() {
-      await server.stop();
-      const rabbit = await starting?.catch(() => undefined);
-      await rabbit?.stop();
-    },
-  };
 }
 
 /**
@@ -49,9 +46,10 @@ export function useManagementBroker(): ManagementBroker {
     },
   };
   beforeAll(async () => {
-    const response = await fetch(integrationServers().managementOffer);
-    if (!response.ok) throw new Error(await response.text());
-    Object.assign(rabbit, (await response.json()) as Address);
+    Object.assign(
+      rabbit,
+      await askLauncher<Address>(integrationServers().managementOffer, 'broker'),
+    );
   });
   afterAll(async () => {
     for (const url of vhosts) await deleteVhost(rabbit.node, url);
