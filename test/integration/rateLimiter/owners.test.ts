@@ -5,7 +5,7 @@ import { type RateLimitOptions, rateLimitSchema } from '../../../src/domain/rate
 import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { SimulatedTime } from '../../support/time/simulatedTime';
 
-// Which limits apply after any sequence of changes is tested in `model.test.ts`, with `ownersModel.ts`.
+// Which limits apply after any sequence of changes is tested in test/model/rateLimits.
 
 const NAME = 'gpt';
 

@@ -11,7 +11,7 @@ import {
 import { waitForReservation } from '../../../src/rateLimiter/waitForCapacity';
 import { SimulatedTime } from '../../support/time/simulatedTime';
 
-// The per-minute limits are also tested with random requests, in `model.test.ts`.
+// The per-minute limits are also tested with random requests, in test/model/rateLimits.
 
 let time: SimulatedTime;
 let one: RateLimits;

@@ -22,7 +22,7 @@ const RUNS = modelRuns(150);
 
 let real: RealRedis;
 beforeAll(async () => {
-  real = await openRealRedis('simulated');
+  real = await openRealRedis();
 });
 afterAll(async () => {
   await real.close();

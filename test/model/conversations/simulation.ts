@@ -11,7 +11,7 @@ import { cancelTask } from '../../../src';
 import { reportOutcome, type NodeOutcome } from '../../../src/tasks/reportOutcome';
 import { cancelQueried } from '../../../src';
 import { readToken } from '../../../src/tasks/token';
-import type { RealRedis } from '../shared/redis';
+import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type Message } from '../shared/simulatedBroker';
 import { settled, SimulatedProcess, type CallEnd } from '../shared/simulatedProcess';
 import { publishers } from '../shared/simulatedPublishers';
@@ -197,7 +197,7 @@ export class ChatSimulation {
    */
   async pass(ms: number): Promise<void> {
     const timerMs = Math.min(ms, MAX_TIMER_MS);
-    jest.setSystemTime(Date.now() + ms - timerMs);
+    advanceClock(ms - timerMs);
     jest.advanceTimersByTime(timerMs);
     this.broker.pass(ms);
     this.guarantees.neverExpire(await this.data.age(ms));

@@ -21,16 +21,16 @@ export interface RealRedis {
 }
 
 /**
- * Connects to Redis and enables fake timers, so that the test decides when timers fire. The Redis clock is unaffected.
- *
- * @param date with `simulated`, `Date` is also faked and advances only with the timers
+ * Connects to Redis and fakes the timers and `Date`, so that the test decides when time passes. Redis keeps its own
+ * clock, so a model runs its scripts through `inGivenTime`.
  */
-export async function openRealRedis(date: 'real' | 'simulated' = 'real'): Promise<RealRedis> {
+export async function openRealRedis(): Promise<RealRedis> {
   const plain = await connectPlainRedisAt(integrationServers().redis, `model-${randomUUID()}`);
   const client = await RedisClient.open(integrationRedis(plain.prefix), 'fail_fast');
   const listener = await listen(plain.client, `${plain.prefix}:*`);
-  const real = ['hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] as const;
-  jest.useFakeTimers({ doNotFake: date === 'real' ? ['Date', ...real] : [...real] });
+  jest.useFakeTimers({
+    doNotFake: ['hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'],
+  });
   return {
     client,
     plain,
@@ -42,6 +42,12 @@ export async function openRealRedis(date: 'real' | 'simulated' = 'real'): Promis
       await plain.close();
     },
   };
+}
+
+/** Advances the simulated clock without firing a timer, and returns the new Unix time in ms. */
+export function advanceClock(ms: number): number {
+  jest.setSystemTime(Date.now() + ms);
+  return Date.now();
 }
 
 /**

@@ -12,7 +12,7 @@ jest.mock('../../../src/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
 );
 
-/** These environment variables are documented in `model.test.ts`. */
+/** These environment variables are documented in `tasks.test.ts`. */
 const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
 const RUNS = modelRuns(60);
 
@@ -156,7 +156,7 @@ const events = fc.oneof(
       if (given.how === 'crash') swarm.crash(given.process);
       else if (given.how === 'notify') await swarm.notify(true);
       else {
-        await swarm.pass(LEASE_MS + 1000);
+        swarm.pass(LEASE_MS + 1000);
         await jest.advanceTimersByTimeAsync(PAUSE_MS);
       }
     },

@@ -9,9 +9,9 @@ import { fingerprint } from '../../../src/domain/reference';
 import { cancelAll } from '../../../src/tasks/cancellations/cancelAll';
 import { cancelByName } from '../../../src/tasks/cancellations/cancelByName';
 import { consumerEvents, event } from './events';
-import type { RealRedis } from '../shared/redis';
+import { advanceClock, type RealRedis } from '../shared/redis';
 import type { Message } from '../shared/simulatedBroker';
-import { settled, type SimulatedProcess } from '../shared/simulatedProcess';
+import type { SimulatedProcess } from '../shared/simulatedProcess';
 import { bodyOf, isOf, SETTINGS, type SimulatedTask, Simulation } from './simulation';
 
 interface Send {
@@ -27,11 +27,8 @@ const digitsOf = (task: SimulatedTask) => fingerprint(bodyOf(task)).slice(0, 16)
 const isSame = (one: SimulatedTask, other: SimulatedTask) =>
   one.key === other.key && digitsOf(one) === digitsOf(other);
 
-/** Waits for the next millisecond, so that no two events have the same time. */
-async function nextMs(): Promise<number> {
-  for (const now = Date.now(); Date.now() === now;) await settled();
-  return Date.now();
-}
+/** Advances the clock, so that no two events have the same time. */
+const nextMs = () => advanceClock(1);
 
 /**
  * The task model with dated messages. It checks the rule of Cancel: no attempt starts after a Cancel that is dated later
@@ -45,7 +42,7 @@ export class CancelSimulation extends Simulation {
   }
 
   async send(task: SimulatedTask, delayMs = 0): Promise<void> {
-    const now = await nextMs();
+    const now = nextMs();
     const headers = {
       [HEADER.firstSeen]: new Date(now).toISOString(),
       [HEADER.sendOrder]: String(now * 1000),
@@ -56,7 +53,7 @@ export class CancelSimulation extends Simulation {
   }
 
   async replay(deadLetter: Message): Promise<void> {
-    await nextMs();
+    nextMs();
     const task = this.published.find((one) => isOf(deadLetter, one)) as SimulatedTask;
     await this.enqueue(task, this.broker.replayOf(deadLetter), 0);
   }
@@ -76,7 +73,7 @@ export class CancelSimulation extends Simulation {
           { queueId, key: nameOf(like), kinds: [kind], scope: { tenant } },
           { stop: false },
         ));
-    const now = await nextMs();
+    const now = nextMs();
     for (const send of this.sends) {
       const isOfTenant = tenant === undefined || tenant === send.task.tenant;
       if (isOfTenant && (isAll || nameOf(send.task) === nameOf(like))) send.canceledAt ??= now;

@@ -35,7 +35,7 @@ export async function complete(simulation: Simulation, ends: readonly RunEnd[]):
       simulation.process(round).ctx.jobs.request('outcomes');
       await makeAllCalls(simulation);
       if (await isComplete(simulation)) return;
-      await simulation.pass(Math.max(broker.nextDue() ?? LEASE_MS + 1000, MIN_PASS_MS));
+      simulation.pass(Math.max(broker.nextDue() ?? LEASE_MS + 1000, MIN_PASS_MS));
     }
   }
   const { published, processes } = simulation;

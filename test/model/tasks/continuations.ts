@@ -10,7 +10,7 @@ import { makeAllCalls } from './completion';
 import { event, events } from './events';
 import { UNAVAILABLE } from '../shared/operator';
 import { index, mostly, weighted } from '../shared/randomEvents';
-import { settled } from '../shared/simulatedProcess';
+import { advanceClock } from '../shared/redis';
 import { LEASE_MS, type SimulatedRun, Simulation } from './simulation';
 
 /** The execution of a workflow that sends the same LLM request in each pass of a loop. */
@@ -102,8 +102,8 @@ export class ContinuingSimulation extends Simulation {
   /** Sends the request of one pass. Unless the pass `finishes`, it is the node that fails. */
   async runPass(own: Execution, finishes: boolean): Promise<void> {
     const { token } = own.run;
-    // A request in the millisecond in which its node starts counts as an earlier node's. This model's clock is real.
-    while (Date.now() <= own.passStartedAt) await settled();
+    // A request in the millisecond in which its node starts counts as an earlier node's.
+    advanceClock(1);
     const names = { exact: `same:${(own.count += 1)}`, similar: '' };
     const { answer } = await readAnswer(this.withRedis, token, names);
     const response = answer ?? `response ${(this.responses += 1)}`;
@@ -169,7 +169,7 @@ const work = event(
     if (end === 'fails') await simulation.end(UNAVAILABLE, 9, run);
     else await simulation.endWithLastError(run);
     await makeAllCalls(simulation);
-    await simulation.pass(simulation.broker.nextDue() ?? 0);
+    simulation.pass(simulation.broker.nextDue() ?? 0);
     if (simulation.broker.ready.length > 0) await simulation.take(back, 9);
   },
 );

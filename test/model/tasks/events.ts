@@ -129,7 +129,7 @@ const crashWithMessage = event(
   async (simulation, { process, message, steps }) => {
     await simulation.take(process, steps, message);
     simulation.crash(process);
-    await simulation.pass(LEASE_MS + 1000);
+    simulation.pass(LEASE_MS + 1000);
   },
 );
 
@@ -303,7 +303,7 @@ const freeze = event(
   async (simulation, { process: frozen, other, message, steps }) => {
     const process = simulation.process(frozen);
     process.loseChannel();
-    await simulation.pass(LEASE_MS + 1000);
+    simulation.pass(LEASE_MS + 1000);
     await simulation.take(other, steps, message);
     void process.ctx.runs.taskLeases.renew().catch(() => undefined);
     await settled();
@@ -320,7 +320,7 @@ const leaseTooLate = event(
     await simulation.take(late, 0, message);
     await process.step(process.calls.length - 1, 'unanswered');
     process.loseChannel();
-    await simulation.pass(LEASE_MS + 1000);
+    simulation.pass(LEASE_MS + 1000);
     await simulation.take(other, steps);
     while (process.calls.length > 0) await process.step();
   },
@@ -387,7 +387,7 @@ const purge = event(
       const { state = '', retry_id: retry } = await simulation.hashOf(key);
       if (['retrying', 'waiting'].includes(state)) simulation.broker.purge(retry);
     }
-    await simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+    simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
     tasks.forEach((task, at) => simulation.publish(task, `again-${tasks.length}-${at}`));
   },
 );
@@ -410,7 +410,7 @@ const restore = event(
     await makeAllCalls(simulation);
     await jest.advanceTimersByTimeAsync(AFTER_TASK_TIMEOUT_MS);
     await makeAllCalls(simulation);
-    await simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+    simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
     for (const run of simulation.runs) run.isOverdue = true;
     lost.forEach((task, at) =>
       simulation.publish(task, `restored-${simulation.published.length}-${at}`),

@@ -13,7 +13,8 @@ import { reportOutcomeScript } from '../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../src/redis/client';
 import { STORED_GROUP_FIELDS } from '../../../src/redis/groupRecord';
 import { STORED_TASK_FIELDS } from '../../../src/redis/taskRecord';
-import type { RealRedis } from '../shared/redis';
+import { inGivenTime } from '../../support/time/givenTime';
+import { advanceClock, type RealRedis } from '../shared/redis';
 
 type Field =
   | 'state'
@@ -49,7 +50,7 @@ interface Transition {
   readonly script: string;
   readonly before: Hash;
   readonly after: Hash;
-  /** The Redis server time just before the call, as Unix time in ms. */
+  /** The simulated time of the call, as Unix time in ms. */
   readonly now: number;
   /** The content fingerprint passed to the script, or `undefined` if the script takes none. */
   readonly fingerprint: string | undefined;
@@ -89,7 +90,7 @@ export class Invariants {
 
   constructor(private readonly real: RealRedis) {}
 
-  /** Returns a Redis client that checks the invariants around every script call. */
+  /** Returns a Redis client that checks the invariants around every script call. Each call takes 1 ms of simulated time. */
   checkedClient(): RedisClient {
     const run: RedisClient['run'] = (...call) => this.run(...call);
     return new Proxy(this.real.client, {
@@ -101,10 +102,9 @@ export class Invariants {
     const { client } = this.real.plain;
     const tasks = keys.filter((key) => key.includes(':task:'));
     const read = () => Promise.all(tasks.map((key): Promise<Hash> => client.hgetall(key)));
-    const [seconds, micros] = await client.time();
-    const now = Number(seconds) * 1000 + Math.floor(Number(micros) / 1000);
     const before = await read();
-    const answer = await this.real.client.run(script, keys, args);
+    const now = advanceClock(1);
+    const answer = await this.real.client.run(inGivenTime(script), keys, [...args, now * 1000]);
     const after = await read();
     tasks.forEach((key, index) => {
       const change = { before: before[index] ?? {}, after: after[index] ?? {} };
@@ -195,8 +195,6 @@ function readCall(script: string, args: readonly string[], index: number) {
 }
 
 const ENDED = new Set(['done', 'dead_lettered', 'canceled']);
-/** Tolerance for the wall-clock time that passes while a case runs, in ms. */
-const TOLERANCE_MS = 5000;
 
 /** Checks the rules that every script must obey, and returns the rules that the transition breaks. */
 function brokenInvariants(transition: Transition): string[] {
@@ -219,7 +217,7 @@ function brokenInvariants(transition: Transition): string[] {
   const isNewTask = before.state !== undefined && beginsTask(transition);
   /** Whether the lease has expired and any retry is overdue. If so, no further message is expected for this task. */
   const isAbandoned = now > Math.max(Number(before.lease_until ?? 0), Number(before.retry_at ?? 0));
-  const isLeased = before.state === 'running' && Number(before.lease_until) > now + TOLERANCE_MS;
+  const isLeased = before.state === 'running' && Number(before.lease_until) > now;
   const isStale = fence !== undefined && before.state !== undefined && before.fence !== fence;
   const settlesAnother =
     settles !== undefined &&
@@ -279,7 +277,7 @@ function brokenInvariants(transition: Transition): string[] {
       before.state !== 'retrying' ||
         after.state !== 'running' ||
         after.id === before.retry_id ||
-        Number(before.retry_at) <= now + TOLERANCE_MS,
+        Number(before.retry_at) <= now,
       'only its own message starts a retry early',
     ],
     [
@@ -323,12 +321,9 @@ function brokenInvariants(transition: Transition): string[] {
   return rules.flatMap(([holds, rule]) => (holds ? [] : [rule]));
 }
 
-function beginsTask({ script, before, after, now }: Transition): boolean {
-  if (script !== acquireLeaseScript.name) return false;
-  // A new task under an existing key normally changes `first_seen`. If the previous task began in the same millisecond,
-  // only the changed fingerprint reveals the new task.
-  const isOtherNow = Number(after.first_seen) >= now && before.fingerprint !== after.fingerprint;
-  return before.first_seen !== after.first_seen || isOtherNow;
+/** Whether a transition starts a new task. No two calls have the same time, so a new task changes `first_seen`. */
+function beginsTask({ script, before, after }: Transition): boolean {
+  return script === acquireLeaseScript.name && before.first_seen !== after.first_seen;
 }
 
 function isCompleted({ state, outcome }: Hash): boolean {

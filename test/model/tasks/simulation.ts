@@ -19,7 +19,7 @@ import type { TaskOutput } from '../../../src/domain/result';
 import type { LiveToken } from '../../../src/domain/task';
 import type { RedisClient } from '../../../src/redis/client';
 import { Invariants, type Hash } from './invariants';
-import type { RealRedis } from '../shared/redis';
+import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type BrokerBackup, type Message } from '../shared/simulatedBroker';
 import { settled, SimulatedProcess } from '../shared/simulatedProcess';
 import { publishers } from '../shared/simulatedPublishers';
@@ -232,21 +232,9 @@ export class Simulation {
     this.startProcess(index % PROCESSES);
   }
 
-  /** Simulates `ms` passing: backdates the timestamps in Redis and advances the broker's clock. No lease is renewed. */
-  async pass(ms: number): Promise<void> {
-    for (const key of this.taskKeys()) {
-      const hash = await this.client.hgetall(key);
-      const times = ['lease_until', 'retry_at', 'first_seen', 'ended', 'ahead_until'].filter(
-        (name) => Number(hash[name]) > 0,
-      );
-      if (times.length === 0) continue;
-      const earlier = times.flatMap((name) => [name, String(Number(hash[name]) - ms)]);
-      await this.client.hset(key, ...earlier);
-    }
-    const released = this.real.client.keys.releasedRetries(this.queueId);
-    for (const member of await this.client.zrange(released, 0, -1)) {
-      await this.client.zincrby(released, -ms, member);
-    }
+  /** Advances the clocks of the processes, Redis and the broker. No timer fires, so no lease is renewed. */
+  pass(ms: number): void {
+    advanceClock(ms);
     this.broker.pass(ms);
   }
 
@@ -280,6 +268,7 @@ export class Simulation {
     for (const process of this.processes) process.crash();
     publishers.clear();
     await this.deleteKeys();
+    jest.clearAllTimers();
   }
 
   /** @throws when an invariant was broken */

@@ -55,7 +55,6 @@ async function expectEachTaskToEnd(
     expect(await findFaults(simulation)).toEqual([]);
   } finally {
     await simulation.remove();
-    jest.clearAllTimers();
   }
 }
 
@@ -102,7 +101,7 @@ test('the attempt after a service error keeps the finished passes, and reuses th
         for (const finishes of [true, true, false])
           if (own) await simulation.runPass(own, finishes);
         await simulation.end(UNAVAILABLE, 9);
-        await simulation.pass(simulation.broker.nextDue() ?? 0);
+        simulation.pass(simulation.broker.nextDue() ?? 0);
       }
       expect(simulation.executions.get(simulation.run())?.passes).toEqual(
         [1, 2, 3, 4].map((n) => `response ${n}`),
@@ -149,7 +148,7 @@ describe.each(['queue', 'tenant'] as const)(
         if (outcome) await simulation.report(simulation.run(), outcome);
         await simulation.notify(true);
         await makeAllCalls(simulation);
-        await simulation.pass(WAIT_LIMIT_MS);
+        simulation.pass(WAIT_LIMIT_MS);
         const limit = simulation.broker.ready.findIndex(({ messageId }) =>
           isWaitLimitId(messageId),
         );
@@ -217,7 +216,7 @@ describe('a task ends exactly once when', () => {
         await settled();
         await simulation.process(1).steps(steps);
         simulation.crash(1);
-        await simulation.pass(LEASE_MS + 1000);
+        simulation.pass(LEASE_MS + 1000);
         simulation.process(2).ctx.jobs.request('releasedRetries');
         await makeAllCalls(simulation);
         await simulation.take(2, 9);
@@ -254,7 +253,7 @@ describe('a task ends exactly once when', () => {
   ])('it must be dead-lettered because %s, but', (_what, outcome) => {
     const waitTooLong = async (simulation: Simulation) => {
       await waitAndReport(simulation, outcome);
-      await simulation.pass(WAIT_LIMIT_MS + 1000);
+      simulation.pass(WAIT_LIMIT_MS + 1000);
     };
 
     test('a process requests the lease and never receives the reply from Redis', async () => {
@@ -274,7 +273,7 @@ describe('a task ends exactly once when', () => {
         await waitTooLong(simulation);
         await simulation.take(1, 1);
         simulation.crash(1);
-        await simulation.pass(LEASE_MS + 1000);
+        simulation.pass(LEASE_MS + 1000);
         await simulation.take(2, 9);
         expect(simulation.runs).toHaveLength(1);
         expect(await simulation.hashOf('a')).toMatchObject(DEAD_LETTERED);
@@ -306,7 +305,7 @@ describe('a task ends exactly once when', () => {
           simulation.crash(1);
         }
         await simulation.end(SUCCEEDED, 5);
-        await passDelay(simulation);
+        passDelay(simulation);
         await simulation.take(0, 1);
         expect(simulation.runs).toHaveLength(4);
       });
@@ -319,10 +318,10 @@ describe('a task ends exactly once when', () => {
       simulation.process(0).loseChannel();
       await simulation.take(1, 1);
       await simulation.end(failed(), 5);
-      await passDelay(simulation);
+      passDelay(simulation);
       await simulation.take(1, 1);
       simulation.crash(1);
-      await simulation.pass(LEASE_MS + 1000);
+      simulation.pass(LEASE_MS + 1000);
       await simulation.process(0).step();
       expect(await simulation.hashOf('a')).toMatchObject({ state: 'running', id: 'a0-first' });
       // The delayed request has acquired a lease that no process will renew. The task's only message must stay unacked,
@@ -337,7 +336,7 @@ describe('a task ends exactly once when', () => {
       await simulation.take(0, 1);
       const late = simulation.run();
       simulation.process(0).loseChannel();
-      await simulation.pass(LEASE_MS + 1000);
+      simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
       await simulation.end(failed(400), 5);
       simulation.publish({ key: 'a', version: 1 }, 'a1');
@@ -382,7 +381,7 @@ describe('a task ends exactly once when', () => {
         // A redelivered message keeps its place in line, ahead of the retry.
         simulation.process(process).loseChannel();
         await simulation.take(process, 9);
-        await simulation.pass(LEASE_MS + 1000);
+        simulation.pass(LEASE_MS + 1000);
         await simulation.take(1, 9);
         await makeAllCalls(simulation);
         expect(await simulation.hashOf('a')).not.toHaveProperty('outcome');
@@ -398,14 +397,14 @@ describe('a task ends exactly once when', () => {
         for (let run = 1; run <= lost; run += 1) {
           if (run > 1) {
             before = await simulation.hashOf('a');
-            await passDelay(simulation);
+            passDelay(simulation);
           }
           await simulation.take(0, 1);
           if (run === 1) before = await simulation.hashOf('a');
           await simulation.end(failed(), 5);
         }
         await simulation.restore('a', before);
-        await passDelay(simulation);
+        passDelay(simulation);
         await simulation.take(1, 9);
         expect(simulation.process(1).unacked).toHaveLength(1);
       });
@@ -428,7 +427,7 @@ describe('a task ends exactly once when', () => {
       const running = await simulation.hashOf('a');
       await simulation.end({ kind: 'waiting' }, 9);
       await simulation.restore('a', running);
-      await simulation.pass(WAIT_LIMIT_MS + 1000);
+      simulation.pass(WAIT_LIMIT_MS + 1000);
       await simulation.take(1, 9);
       expect(simulation.runs).toHaveLength(1);
       expect(await simulation.hashOf('a')).toMatchObject({
@@ -443,7 +442,7 @@ describe('a task ends exactly once when', () => {
       await simulation.take(0, 1);
       await simulation.end(failed(400), 2);
       simulation.crash(0);
-      await simulation.pass(WAIT_LIMIT_MS);
+      simulation.pass(WAIT_LIMIT_MS);
       simulation.publish({ key: 'a', version: 1 }, 'a1');
       await simulation.take(1, 1, 1);
       expect(await simulation.hashOf('a')).toMatchObject({ state: 'running', id: 'a1' });
@@ -455,7 +454,7 @@ describe('a task ends exactly once when', () => {
       await simulation.take(0, 1);
       await simulation.end(failed(), 5);
       simulation.broker.purge((await simulation.hashOf('a')).retry_id);
-      await simulation.pass(WAIT_LIMIT_MS);
+      simulation.pass(WAIT_LIMIT_MS);
       simulation.publish({ key: 'a', version: 0 }, 'again');
       simulation.backUp();
       await simulation.take(0, 1);
@@ -469,7 +468,7 @@ describe('a task ends exactly once when', () => {
       await simulation.take(0, 1);
       const stale = simulation.run();
       simulation.process(0).loseChannel();
-      await simulation.pass(LEASE_MS + 1000);
+      simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
       await simulation.end(failed(), 5);
       await simulation.emptyRedis();
@@ -486,7 +485,7 @@ describe('a task ends exactly once when', () => {
       const running = await simulation.hashOf('a');
       await simulation.end(failed(), 5);
       await simulation.restore('a', running);
-      await simulation.pass(LEASE_MS + 1000);
+      simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
       await simulation.end(failed(400), 5);
       simulation.restoreBroker();

@@ -30,7 +30,7 @@ const RUNS = modelRuns(80);
 
 let real: RealRedis;
 beforeAll(async () => {
-  real = await openRealRedis('simulated');
+  real = await openRealRedis();
 });
 afterAll(async () => {
   await real.close();
