@@ -18,10 +18,10 @@ import { integrationServers } from '../../support/servers/integrationServers';
 import { connectPlainBroker } from '../../support/clients/plainRabbitmq';
 import { startRabbitMq, type RabbitMq } from '../../support/servers/rabbitMq';
 import { startConsumer, TestHost } from '../../support/engine/world';
-import { SEED } from '../../support/jest/seed';
+import { modelRuns, SEED } from '../../support/jest/seed';
 
 /** The number of valid tasks. `MODEL_RUNS=5000` sends that many, and fuzzes with a new seed. */
-const RUNS = Number(process.env.MODEL_RUNS ?? 100);
+const RUNS = modelRuns(100);
 /** The number of fuzzed messages to send between two valid tasks. */
 const BETWEEN = 10;
 

@@ -18,6 +18,7 @@ import { liveToken } from '../../support/engine/groups';
 import { type CostsOptions, costsWith, newCallback } from '../../support/engine/rateLimitCallback';
 import { eventually, until } from '../../support/time/until';
 import { TestHost, useServers } from '../../support/engine/world';
+import { modelRuns } from '../../support/jest/seed';
 
 // Mock `currentTime` rather than `Date.now`, because the package corrects `Date.now` to match the Redis clock.
 jest.mock('../../../src/core/time', () => ({
@@ -108,7 +109,7 @@ async function send(
 }
 
 test('for any sequence of request events, the recorded costs match the expected bill and stay within the budget', async () => {
-  const RUNS = Number(process.env.MODEL_RUNS ?? 25);
+  const RUNS = modelRuns(100);
   const LIMIT = 100;
   const tasks = await runningTasks(RUNS);
   const event = fc.record({

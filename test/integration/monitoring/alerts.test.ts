@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import type { MonitorEvent } from '../../../src/monitoring/settings';
 import { AlertStore, type AlertChange } from '../../../src/monitoring/alerts';
 import { useServers } from '../../support/engine/world';
+import { modelRuns } from '../../support/jest/seed';
 
 const world = useServers({ per: 'file' });
 
@@ -71,7 +72,7 @@ test('each alert event goes to only one process, even if the processes report co
         }
       },
     ),
-    { numRuns: Number(process.env.MODEL_RUNS ?? 40) },
+    { numRuns: modelRuns(160) },
   );
 });
 

@@ -7,6 +7,7 @@ import { RedisClient } from '../../../src/redis/client';
 import { clusterOf, knownClusters, rememberCluster } from '../../../src/queues/clusters';
 import { rememberLanes } from '../../../src/queues/queues';
 import { integrationServers } from '../../support/servers/integrationServers';
+import { modelRuns } from '../../support/jest/seed';
 
 const at = (...names: string[]) => names.map((host) => ({ host, port: 5672 }));
 
@@ -70,7 +71,7 @@ it('processes with the same hosts always get the same cluster name, even when th
         expect(await ask()).toEqual(given);
       }),
     ),
-    { numRuns: Number(process.env.MODEL_RUNS ?? 40) },
+    { numRuns: modelRuns(160) },
   );
 });
 
