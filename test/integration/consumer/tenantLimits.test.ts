@@ -164,6 +164,25 @@ test('a tenant never starts more tasks per time window than its limit allows, an
   for (const gap of gaps) expect(Math.ceil(gap)).toBeGreaterThanOrEqual(windowMs);
 });
 
+test("a tenant's next task starts as soon as an earlier start leaves the window", async () => {
+  const windowMs = 3_600_000;
+  const more = { tenantWindowMs: windowMs } as MoreStart;
+  const { settled } = await world.consume({ tenantPerMinute: 1, ...LONG_HOLD }, undefined, more);
+  await send('t/0', 't');
+  await settled(1);
+  const ending = async (end: string) =>
+    (await world.keys.keys()).filter((key) => key.endsWith(end));
+  // The release of the permit is the last write to the start times.
+  await eventually(async () => expect(await ending(':tenant:t')).toEqual([]));
+  const [starts = ''] = await ending(':tenant:t:starts');
+  const [holder = ''] = await world.keys.client.zrange(starts, 0, 0);
+  const leavesAt = Date.now() + 2000;
+  await world.keys.client.zadd(starts, leavesAt - windowMs, holder);
+  await send('t/1', 't');
+  await settled(2);
+  expect(Date.now()).toBeGreaterThanOrEqual(leavesAt);
+});
+
 test("Task: Get reports that a task is waiting for its tenant's limit, until the task runs", async () => {
   const { host } = await start({ tenantAtOnce: 1, queueId: 'q' });
   await sendMany('t', 2);

@@ -147,3 +147,14 @@ test('the process does not crash if a connection is closed while opening and its
   server.close();
   await once(server, 'close');
 });
+
+test('the heartbeat interval is two thirds of the setting, because amqplib needs up to three intervals to detect a loss', async () => {
+  const connection = await BrokerConnection.open(
+    { ...world.broker, heartbeatSeconds: 12 },
+    'test',
+    'fail_fast',
+  );
+  const { heartbeat } = connection.live?.connection as unknown as { heartbeat: number };
+  await connection.close();
+  expect(heartbeat).toBe(8);
+});

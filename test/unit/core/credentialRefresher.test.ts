@@ -49,3 +49,15 @@ test("a shared connection looks for a new password in each workflow's credential
   expect(await login.refreshAfter(REFUSED)).toBe(true);
   expect(login.settings.password).toBe('new');
 });
+
+test('a refused credential is read again after one second, and no sooner', async () => {
+  const reload = jest.fn(async () => OLD);
+  const login = new CredentialRefresher(OLD, reload);
+  const reads: number[] = [];
+  for (const ms of [0, 999, 1]) {
+    jest.advanceTimersByTime(ms);
+    await login.refreshAfter(REFUSED);
+    reads.push(reload.mock.calls.length);
+  }
+  expect(reads).toEqual([1, 1, 2]);
+});

@@ -11,6 +11,8 @@ import { Semaphore } from '../../../src/core/semaphore';
 const away = (message = 'away') => new UnavailableError('unreachable', message, 'wait');
 const refused = () => new RejectedError('conflict', 'no', 'change it');
 
+afterEach(() => jest.useRealTimers());
+
 test('a request is retried while its server is unavailable, and each failure is reported', async () => {
   let attempts = 0;
   const reported: string[] = [];
@@ -41,8 +43,21 @@ test('aborting the signal stops the retries immediately', async () => {
 test('retrying stops with the last error when the time limit leaves no time for another attempt', async () => {
   let attempts = 0;
   const act = () => Promise.reject(away(`away ${++attempts}`));
-  // Backoffs of 50, 100 and 200 ms allow four attempts, or fewer on a busy machine.
-  await expect(retryWhileUnavailable(act, { limitMs: 400 })).rejects.toThrow(/^away [2-4]$/);
+  jest.useFakeTimers();
+  const retrying = retryWhileUnavailable(act, { limitMs: 400 });
+  // Backoffs of 50, 100 and 200 ms allow four attempts.
+  await Promise.all([expect(retrying).rejects.toThrow(/^away 4$/), jest.runAllTimersAsync()]);
+});
+
+test('the pause between retries grows to at most 2 s', async () => {
+  jest.useFakeTimers();
+  const times: number[] = [];
+  const act = () => (times.push(Date.now()) < 10 ? Promise.reject(away()) : Promise.resolve());
+  await Promise.all([retryWhileUnavailable(act), jest.runAllTimersAsync()]);
+  expect(Number(times[9]) - Number(times[8])).toBe(2000);
+});
+
+test('withTimeout rejects only a promise that is still pending at its limit', async () => {
   await expect(withTimeout(1, new Promise(() => undefined), away)).rejects.toThrow('away');
   expect(await withTimeout(60_000, Promise.resolve(1), away)).toBe(1);
 });

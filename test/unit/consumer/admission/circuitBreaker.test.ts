@@ -192,3 +192,9 @@ test('if Retry Now is used while a trial task is running, the next trial is due 
   breaker.end(breaker.begin(), 'b', 'unavailable', 0);
   expect(breaker.waitMs(0)).toBe(2000);
 });
+
+test('Retry Now makes the next trial due at once', () => {
+  const breaker = openBreaker();
+  breaker.hurry(1);
+  expect(breaker.waitMs(1)).toBe(0);
+});
