@@ -27,7 +27,11 @@ let trigger: RunningConsumer | undefined;
 /** Each test has its own task queue, because a delayed retry outlives the test that scheduled it. */
 let queue = '';
 let tests = 0;
-beforeEach(() => void (queue = `work-${(tests += 1)}`));
+beforeEach(() => {
+  queue = `work-${(tests += 1)}`;
+  // Full jitter could make a retry due at once.
+  jest.spyOn(Math, 'random').mockReturnValue(0.5);
+});
 afterEach(async () => {
   await trigger?.close();
   await world.keys.clear();

@@ -9,6 +9,7 @@ import { RedisClient } from '../../../src/redis/client';
 import { CLI_PROGRAM, redisOf, runCli } from '../../support/clients/cli';
 import { useServers } from '../../support/engine/world';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/engine/deadLetters';
+import { WAIT_LIMIT_MS } from '../../support/time/waitLimit';
 
 const world = useServers();
 beforeEach(async () => {
@@ -56,16 +57,14 @@ test('"dead-letters list" prints a table of dead letters and the total for each 
 });
 
 test('the CLI process exits once a replay has finished', async () => {
-  const main = [CLI_PROGRAM, 'dead-letters', 'replay', QUEUE];
+  // A pooled connection that was left open closes after 60 s, so make long timers last an hour.
+  const slow = `const set = setTimeout;
+    globalThis.setTimeout = (run, ms, ...args) => set(run, ms >= 45000 ? 3600000 : ms, ...args);`;
+  const node = ['--import', `data:text/javascript,${encodeURIComponent(slow)}`];
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [...main, '--key', 'a', ...redisOf(world)],
-    {
-      env: { ...process.env, RABBITMQ_URL: world.vhostUrl },
-      // A pooled connection that was left open would keep the CLI alive for 60 s. Time out sooner, so that the test
-      // detects it.
-      timeout: 45_000,
-    },
+    [...node, CLI_PROGRAM, 'dead-letters', 'replay', QUEUE, '--key', 'a', ...redisOf(world)],
+    { env: { ...process.env, RABBITMQ_URL: world.vhostUrl }, timeout: WAIT_LIMIT_MS },
   );
   expect(stdout).toContain('1 of 3 dead letters replayed');
 });

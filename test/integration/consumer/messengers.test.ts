@@ -19,6 +19,7 @@ import {
 } from '../../support/data/messengerEvents';
 import { eventually } from '../../support/time/until';
 import { type TestHost, useServers } from '../../support/engine/world';
+import { WAIT_LIMIT_MS } from '../../support/time/waitLimit';
 
 const world = useServers();
 
@@ -255,6 +256,11 @@ test('a test execution finds a task in <queue>.lane.0, where tasks wait if conve
   await (await world.consume(inRunsOf(1))).close();
   await world.plain.publish(laneOf('work', 0), { task_id: 'in the lane', intent: 'answer' });
   const settings = triggerSchema.parse({ topology: { queue: 'work' }, ...inRunsOf(1) });
-  const item = await peekTestItem(world.broker, world.redis, settings, AbortSignal.timeout(10_000));
+  const item = await peekTestItem(
+    world.broker,
+    world.redis,
+    settings,
+    AbortSignal.timeout(WAIT_LIMIT_MS),
+  );
   expect(item.task_id).toBe('in the lane');
 });

@@ -11,7 +11,7 @@ const send = (requests: readonly DispatchRequest[]) => dispatchAll(world.broker,
 test('a delayed task runs when it is due, even if an earlier task has a longer delay', async () => {
   const { host, settled } = await world.consume({ queue: 'later' });
   const began = Date.now();
-  const delays = [25_600, 500, 0];
+  const delays = [409_600, 500, 0];
   const results = await send(
     delays.map((delayMs) => ({ ...task, taskId: `in ${delayMs}`, delayMs })),
   );

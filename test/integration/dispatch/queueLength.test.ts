@@ -2,8 +2,9 @@ import { dispatch } from '../../../src/dispatch/dispatch';
 import { countWaitingTasks } from '../../../src/dispatch/queueLength';
 import { UnavailableError } from '../../../src/core/errors';
 import { publisherOf } from '../../../src/rabbitmq/publisher';
-import { type WithRedis, withRedisOf } from '../../../src/redis/client';
+import { RedisClient, type WithRedis, withRedisOf } from '../../../src/redis/client';
 import { startServer } from '../../../src/server/server';
+import { signerOf } from '../../../src/redis/signingKeys';
 import { dispatchAll } from '../../support/engine/dispatchAll';
 import { eventually } from '../../support/time/until';
 import { TestHost, type TriggerOptions, useServers } from '../../support/engine/world';
@@ -75,4 +76,21 @@ test('waiting tasks are still counted when Redis is unavailable or a fair queue 
   );
   await world.plain.channel.deleteQueue('work.lane.1');
   expect(await waiting()).toBe(2);
+});
+
+test('Dispatch does not wait for a connected Redis that has stopped answering', async () => {
+  await world.plain.declare('work');
+  const redis = await RedisClient.open(world.redis, 'fail_fast');
+  await signerOf(redis).ready();
+  jest.spyOn(redis, 'ask').mockReturnValue(new Promise(() => undefined));
+  const results = await dispatch({
+    count: 1,
+    request: () => task,
+    publisher: publisherOf(world.broker),
+    withRedis: (use) => use(redis),
+    redisWaitMs: 50,
+    settings: { maxQueueLength: 100 },
+  });
+  redis.close();
+  expect(results).toMatchObject([{ ok: true }]);
 });

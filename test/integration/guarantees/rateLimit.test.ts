@@ -86,12 +86,13 @@ test('after an LLM request gets a 429, new tasks wait for the Retry-After period
   const rateLimiter = { rateLimits, reservations };
   const asked = await beginCall(rateLimiter, { rateLimit: RATE_LIMIT, ask: {}, maxMs: 0 });
   if (asked.kind !== 'begun') throw new Error(asked.kind);
+  const began = Date.now();
   await asked.call.refused(50_000);
   const { event } = await world.consume(reserving());
   await send('a');
   expect(await event('waiting_for_rate_limit')).toMatchObject({ key: 'a', why: 'blocked' });
   const { blockedMs } = await state();
-  expect(blockedMs).toBeGreaterThan(20_000);
+  expect(Date.now() + blockedMs).toBeGreaterThanOrEqual(began + 50_000);
   expect(blockedMs).toBeLessThanOrEqual(50_000);
 });
 

@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-
-import type { Ran, Task } from '../../support/nodes/nodeRunner';
+import { Keys } from '../../../src/redis/keys';
+import type { Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, report, SUCCEEDED } from '../../support/engine/groups';
 import { eventually } from '../../support/time/until';
@@ -12,10 +11,13 @@ import { eventually } from '../../support/time/until';
 
 const { world, n8n } = useNodeRunner();
 const started: string[] = [];
+/** The group of each child, by the child's name. */
+const groups = new Map<string, string | undefined>();
 beforeAll(async () => {
   await consumeWith(world, CHILDREN, async (item) => {
     const { name } = item.data as { name: string };
     started.push(name);
+    groups.set(name, item.swarm.group);
     if (name.startsWith('slow')) return undefined;
     await report(world, item, { kind: 'complete', result: { hello: name } });
     return SUCCEEDED;
@@ -23,7 +25,7 @@ beforeAll(async () => {
 });
 
 /**
- * Suspends an execution in Run in Parallel with a deadline of 6 s. One of its two tasks completes, and the other never
+ * Suspends an execution in Run in Parallel with a deadline of ten minutes. One of its two tasks completes, and the other never
  * does.
  */
 async function suspend(execution: string, more: Partial<Task> = {}) {
@@ -31,7 +33,7 @@ async function suspend(execution: string, more: Partial<Task> = {}) {
   const task = {
     node: 'runInParallel',
     connected: 1,
-    parameters: { queue: CHILDREN, options: { deadlineMinutes: 0.1 } },
+    parameters: { queue: CHILDREN, options: { deadlineMinutes: 10 } },
     items: names.map((name) => ({ json: { name, error: 'an ordinary field' } })),
     startedBy: 'test.webhook',
     execution,
@@ -43,7 +45,13 @@ async function suspend(execution: string, more: Partial<Task> = {}) {
   return { names, wake };
 }
 
-const timerOf = ({ waitTill = NaN }: Ran) => sleep(waitTill - Date.now());
+/** Makes the deadline pass once both tasks have started and the quick one is done. */
+async function passDeadline(names: readonly string[]): Promise<void> {
+  await eventually(() => expect(started).toEqual(expect.arrayContaining(names)));
+  const [group = ''] = new Keys(world.redis.prefix).group(groups.get(names[0] ?? '') ?? '');
+  await eventually(async () => expect(await world.keys.hash(group)).toMatchObject({ done: '1' }));
+  await world.keys.client.hset(group, 'due', Date.now() - 1000);
+}
 
 test.concurrent.each<[string, Partial<Task>]>([
   ['with default settings', {}],
@@ -56,15 +64,15 @@ test.concurrent.each<[string, Partial<Task>]>([
     const { names, wake } = await suspend(execution, more);
     const early = await wake();
     expect(early.status).toBe('waiting');
-    expect(early.waitTill).toBeLessThan(Date.now() + 7100);
-    await timerOf(early);
+    // Without a trigger, n8n's timer wakes the execution again long before its deadline.
+    expect(early.waitTill).toBeLessThanOrEqual(Date.now() + 60_000);
+    await passDeadline(names);
     const { status, items, failed } = await wake();
     expect(status).toBe('success');
     expect([...items, ...failed]).toMatchObject([
       { json: { state: 'done', result: { hello: names[0] } }, pairedItem: [{ item: 0 }] },
       { json: { state: 'open' }, pairedItem: [{ item: 1 }] },
     ]);
-    await eventually(() => expect(started).toEqual(expect.arrayContaining(names)));
     expect(started.filter((name) => names.includes(name))).toHaveLength(2);
   },
 );

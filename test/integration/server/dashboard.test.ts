@@ -340,12 +340,15 @@ test('repeated wrong passwords block logins only from the same IP address', asyn
         .on('error', reject)
         .end(new URLSearchParams({ name: 'ada', secret }).toString());
     });
+  // The first blocks last only seconds.
+  const clock = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
   for (let guess = 0; guess < 9; guess += 1) {
     await loginFrom('127.0.0.2', `guess ${guess}`);
     await loginFrom('127.0.0.2', VIEWER.AGENT_SWARM_VIEWER_PASSWORD);
   }
   expect(await loginFrom('127.0.0.2', ENV.AGENT_SWARM_PASSWORD)).toBe(403);
   expect(await loginFrom('127.0.0.1', ENV.AGENT_SWARM_PASSWORD)).toBe(303);
+  clock.mockRestore();
 });
 
 test('if only a viewer password is set, the administrator login link works once and expires after an hour', async () => {
