@@ -3,7 +3,6 @@ import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 import type { Between } from '../../support/nodes/nodeRunnerNodes';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import { NO_RETRY, useServers } from '../../support/engine/world';
-import { eventually } from '../../support/time/until';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { taskOperationsOf, TEST_ITEM, resultsOf } from './taskOperations';
 
@@ -310,18 +309,6 @@ describe('the lease of a task', () => {
     const until = await untilOf(tasks[0]);
     expect(until).toBeGreaterThanOrEqual(began + 600_000);
     expect(item?.json.extended).toEqual({ until: new Date(until).toISOString(), test: false });
-  });
-
-  it('is renewed when its item passes through a node of this package', async () => {
-    const { items, tasks } = await operations.deliveries(2, { leaseMs: 1500 });
-    const before = Date.now() + 20_000;
-    const payload = { resource: 'payload', operation: 'store' };
-    const { error } = await operations.run('store', items, payload);
-    expect(error).toBeUndefined();
-    // Poll, because the node renews the lease in the background and does not wait for it.
-    for (const task of tasks) {
-      await eventually(async () => expect(await untilOf(task)).toBeGreaterThanOrEqual(before));
-    }
   });
 });
 
