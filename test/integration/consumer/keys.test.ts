@@ -70,7 +70,7 @@ test('a task that is waiting for its key does not block tasks with other keys, a
   }
 });
 
-test('two consumers run the tasks of each key one at a time, in order and without polling delays', async () => {
+test('two consumers run the tasks of each key one at a time and in order', async () => {
   const keys = Array.from({ length: 10 }, (_, at) => `chat-${at}`);
   const began = new Map(keys.map((key) => [key, [] as number[]]));
   const running = new Set<string>();

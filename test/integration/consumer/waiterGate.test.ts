@@ -88,6 +88,8 @@ test('the gate opens again when ten tasks in a row have not waited in place', as
   await waiters().add({ holder: { id: 'chat', names: ['chat'], ancestors: [] } });
   await send('last');
   await host.started(13);
+  // A closed gate would have waited until this waiter expired, and deleted it.
+  expect(await waiters().remove('chat')).toBe(true);
 });
 
 test("a task that waits for its tenant's limit does not keep the slot from other tenants", async () => {

@@ -18,7 +18,7 @@ const chats = chatsIn(world);
 test('the messages of a chat become one task after the debounce interval, in order', async () => {
   // The debounce interval must be long enough for all messages to end up in one task, even if a delivery is slow.
   const { host, settled } = await world.consume({
-    conversation: { ...conversation, quietMs: 3000 },
+    conversation: { ...conversation, quietMs: 3000, maxWaitMs: 600_000 },
   });
   await chats.publish('a', 'hi', 'are you', 'there');
   await chats.publish('b', 'hello');

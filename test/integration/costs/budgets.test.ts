@@ -71,6 +71,11 @@ test('50 concurrent callers exhaust a daily budget of $1, and exceed it by at mo
 
 test('a request waits while in-flight requests have reserved the budget, then gets the amount they left unspent', async () => {
   const first = await reserved([budget('w', 1)], 0.6);
+  // Otherwise the second request could wait until this reservation expires.
+  first.stopRenewing();
+  const { running } = new Keys(world.redis.prefix).costs(first.day);
+  await world.keys.client.zadd(running, Date.now() + DAY_MS, first.id);
+  await world.keys.client.pexpire(running, DAY_MS);
   expect(await reserve([budget('w', 1)], 0.6)).toEqual({ kind: 'timed_out' });
   const second = reserve([budget('w', 1)], 0.6, 60_000);
   await endCall(first, 0.3);

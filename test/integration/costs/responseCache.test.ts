@@ -2,7 +2,7 @@ import { cancelTask, stopTask, watchForStop } from '../../../src';
 import { type NodeOutcome, reportOutcome } from '../../../src/tasks/reportOutcome';
 import { readToken } from '../../../src/tasks/token';
 import type { LiveToken } from '../../../src/domain/task';
-import { withRedis, type WithRedis } from '../../../src/redis/client';
+import { type RedisClient, withRedis, type WithRedis } from '../../../src/redis/client';
 import {
   type CallNames,
   forgetAnswers,
@@ -236,7 +236,12 @@ test('stopping a task notifies its in-flight LLM requests, even if the task was 
   await inRedis((redis) => cancelTask(redis, token));
   expect(await isStopped()).toBe(false);
   let told = 0;
-  const end = watchForStop(inRedis, token, () => (told += 1));
+  // This client cannot read, so the watcher's polls fail and only the notification counts.
+  const listening: WithRedis = (act) =>
+    inRedis((redis) =>
+      act({ keys: redis.keys, listen: redis.listen.bind(redis) } as unknown as RedisClient),
+    );
+  const end = watchForStop(listening, token, () => (told += 1));
   const channel = await inRedis(async ({ keys }) => keys.stops(token.queueId));
   await eventually(async () => {
     const [, count] = (await world.keys.client.pubsub('NUMSUB', channel)) as [string, number];

@@ -116,6 +116,13 @@ test('replaying and discarding by cause removes only the matching dead letters f
 
 test('the remaining dead letters can be browsed during a replay, and stay in the queue if it is aborted', async () => {
   await makeDeadLetters(world, TASKS);
+  // The slowest rate pauses for 100 s, which the test could wait out.
+  const later = setTimeout;
+  jest
+    .spyOn(globalThis, 'setTimeout')
+    .mockImplementation((run, ms = 0, ...args) =>
+      later(run, ms > 60_000 ? 3_600_000 : ms, ...args),
+    );
   const stop = new AbortController();
   const replaying = replayed(world, { perSecond: 0.01 }, queue, {
     signal: stop.signal,

@@ -9,6 +9,7 @@ import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { type RedisClient, withRedis } from '../../../src/redis/client';
+import { scheduleCheckScript } from '../../../src/redis/dueSet';
 import { redisOf, runCli } from '../../support/clients/cli';
 import { child, CHILDREN, consumeWith, declareQueue, SUCCEEDED } from '../../support/engine/groups';
 import { eventually, until } from '../../support/time/until';
@@ -87,8 +88,15 @@ describe('with two n8n installations that share an instance ID', () => {
     const group = await suspend();
     await close([group], 660_000);
     const refused = jest.fn(() => Promise.reject(new Error('n8n answered 401')));
+    const scheduled = jest.spyOn(scheduleCheckScript, 'run');
     await startTrigger({ resume: refused, endOf: () => Promise.resolve(SUCCEEDED) });
     await called(refused);
+    // The other installation hands the group back at once, instead of keeping it for a backoff.
+    await eventually(() =>
+      expect(scheduled.mock.calls.map(([, , args]) => args)).toContainEqual(
+        expect.objectContaining({ member: group, delayMs: 0 }),
+      ),
+    );
     const resume = taking(group);
     await startTrigger({ resume });
     await called(resume);

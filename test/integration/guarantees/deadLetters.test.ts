@@ -188,6 +188,7 @@ test('each invalid message is dead-lettered with its original body and the reaso
   const deadLetters = await world.plain.take('work.dead', INVALID.length);
   for (const [what, body, reason, message] of INVALID) {
     const at = deadLetters.findIndex(({ content }) => content.equals(Buffer.from(body)));
+    expect([what, at]).not.toEqual([what, -1]);
     const [deadLetter] = deadLetters.splice(at, 1);
     expect([what, failureOf(deadLetter)]).toMatchObject([
       what,

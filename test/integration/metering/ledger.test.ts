@@ -340,10 +340,11 @@ describe('a failed LLM request', () => {
   ])('is charged %s', async (_what, error, booked) => {
     const { callback, enter } = newCallback({ costs: costs({ perDay: DOLLAR }) });
     await enter('run', requestOf(50));
+    const { running } = keys().costs(dayOf());
+    // Otherwise the reservation would also disappear by expiring.
+    await world.keys.client.pexpire(running, 3_600_000);
     await callback.fail('run', error);
-    await eventually(async () =>
-      expect(await world.keys.client.exists(keys().costs(dayOf()).running)).toBe(0),
-    );
+    await eventually(async () => expect(await world.keys.client.exists(running)).toBe(0));
     expect(await total()).toEqual(booked);
   });
 

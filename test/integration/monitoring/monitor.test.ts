@@ -138,11 +138,13 @@ describe('a monitor that runs in two processes fires and resolves each alert onl
       ...{ reason: 'No login.', hint: 'Publish again.', since: new Date().toISOString() },
     };
     const internal = { internal: 'node_types', message: 'Budgets are off.', hint: 'Update.' };
+    // By default the records expire after a minute, which would also resolve the alerts.
+    const ttlMs = 3_600_000;
     await withRedis(world.redis, async (redis) => {
-      await recordStartFailure(redis, 'a', { ...failure, queue: 'work' });
-      await recordStartFailure(redis, 'b', { ...failure, queue: 'unwatched' });
-      await recordStartFailure(redis, 'c', { ...failure, node: 'Monitor' });
-      await recordMissingInternals(redis, [internal]);
+      await recordStartFailure(redis, 'a', { ...failure, queue: 'work' }, ttlMs);
+      await recordStartFailure(redis, 'b', { ...failure, queue: 'unwatched' }, ttlMs);
+      await recordStartFailure(redis, 'c', { ...failure, node: 'Monitor' }, ttlMs);
+      await recordMissingInternals(redis, [internal], ttlMs);
     });
     const alerts = ['missing_internal n8n', 'trigger_failed n8n', 'trigger_failed work'];
     const [firing, resolved] = ['firing', 'resolved'].map((status) =>

@@ -45,9 +45,11 @@ async function startParents(name: string, tenants: readonly (string | undefined)
 
 test.each<[string, IDataObject, Partial<Task>]>([
   ['Fan Out 1', FAN_OUT, { typeVersion: 1 }],
-  ['Fan Out 3 with a list', { ...FAN_OUT, ...LIST }, {}],
+  ['Fan Out 3 with a list', { ...FAN_OUT, ...LIST }, { typeVersion: 3 }],
+  ['the newest Fan Out with a list', { ...FAN_OUT, ...LIST }, {}],
   ['Run in Parallel 2 with a list', LIST, { node: 'runInParallel', typeVersion: 2 }],
-  ['Run in Parallel 3', {}, { node: 'runInParallel' }],
+  ['Run in Parallel 3', {}, { node: 'runInParallel', typeVersion: 3 }],
+  ['the newest Run in Parallel', {}, { node: 'runInParallel' }],
 ])(
   'in a batch of parent tasks, %s gives each child task the tenant of its own parent',
   async (name, parameters, more) => {

@@ -13,7 +13,7 @@ const AUTOMATIC = 'openai_compatible:m:0123456789ab';
 const workflow = { id: 'w', name: 'Setup' };
 
 const nameAt = (gateway: string, redis = world.redis) =>
-  nameAtGateway(redis, AUTOMATIC, gateway, { limitMs: 60_000 });
+  nameAtGateway(redis, AUTOMATIC, gateway, { limitMs: 3_600_000 });
 
 function letAnHourPass(): void {
   const now = performance.now.bind(performance);

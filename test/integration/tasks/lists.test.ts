@@ -152,6 +152,8 @@ test('the tasks of several queues form one list that can be paginated and filter
 });
 
 test('after a burst of 1,500 tasks with some reused keys, every task and tenant is listed', async () => {
+  // The periodic repair would hide a wrong entry.
+  jest.spyOn(ListWriter.prototype, 'repairJob').mockReturnValue({ run: () => Promise.resolve() });
   const host = new TestHost(([item]) =>
     item?.intent === 'slow' ? undefined : { kind: 'succeeded' },
   );

@@ -26,6 +26,8 @@ const SUCCEEDED: RunEnd = { kind: 'succeeded' };
 const LATER = { kind: 'retry_later', counts: false, message: 'later' } as const;
 const DEAD_LETTER = { kind: 'dead_letter', message: 'unfit' } as const;
 const DEAD_LETTERED = { kind: 'dead_lettered', reason: 'dead_lettered_by_workflow' };
+/** A trigger also polls for outcomes, three times per lease. With this lease, only a notification comes in time. */
+const NO_POLL = { leaseMs: 600_000 };
 const fail = (message: string, httpStatus?: number) =>
   ({ kind: 'fail', error: { name: 'Error', message, httpStatus } }) as const;
 
@@ -72,7 +74,7 @@ describe('an outcome that a node reports', () => {
   ])(
     'takes effect immediately if it is "%s", but the message is acked only when the run ends',
     async (_name, outcome, result) => {
-      const { host, settled } = await running({ retry: { baseMs: 600_000 } });
+      const { host, settled } = await running({ ...NO_POLL, retry: { baseMs: 600_000 } });
       expect(await report(host, outcome)).toEqual({ recorded: true });
       await eventually(async () => expect((await hash()).state).not.toBe('running'));
       expect(await world.plain.unacked('work')).toBe(1);
@@ -270,7 +272,7 @@ describe('a task at a Wait node', () => {
   });
 
   test('is retried immediately after Task: Fail, before its wait limit expires', async () => {
-    const { host, settled } = await waiting();
+    const { host, settled } = await waiting(NO_POLL);
     expect(await report(host, fail('not approved yet'))).toEqual({ recorded: true });
     await host.started(2);
     expect((await settled(2))[1]?.result).toMatchObject({ kind: 'retried', counts: true });

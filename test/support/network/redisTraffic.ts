@@ -6,8 +6,10 @@ import { readToken } from '../../../src/tasks/token';
 import { reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
 import { RedisClient } from '../../../src/redis/client';
 import type { Script } from '../../../src/redis/script';
+import { TaskLeases } from '../../../src/tasks/leases';
 import { startConsumer, TestHost, type RunningConsumer, type World } from '../engine/world';
 import { WAIT_LIMIT_MS } from '../time/waitLimit';
+import { eventually } from '../time/until';
 
 /**
  * A test script that stores a value in each key, publishes the value on a channel, and returns it.
@@ -53,10 +55,7 @@ export async function expectNotified(
   throw new Error(`No notification on ${channel} within ${WAIT_LIMIT_MS} ms`);
 }
 
-/**
- * How long to wait for the pub/sub notification of a task's outcome, in ms. Must be under 10 s: by then the consumer
- * renews its lease and sees the outcome anyway, which would hide a lost notification.
- */
+/** How long to wait for the pub/sub notification of a task's outcome before trying another task, in ms. */
 const NOTIFIED_MS = 3000;
 
 /** Feeds tasks to a consumer while a test disrupts its Redis. */
@@ -128,8 +127,13 @@ export async function startTaskFlow(world: World, redis: RedisSettings): Promise
     },
     async expectEachDoneOnce() {
       // Keep trying, because task processing can recover before the pub/sub subscription does.
-      const deadline = performance.now() + 20_000;
-      while (!(await isNotified())) expect(performance.now()).toBeLessThan(deadline);
+      // A lease renewal also finds the outcome, and would hide a lost subscription.
+      const renewal = jest.spyOn(TaskLeases.prototype, 'renew').mockResolvedValue();
+      try {
+        await eventually(async () => expect(await isNotified()).toBe(true));
+      } finally {
+        renewal.mockRestore();
+      }
       const settled = await running.settled(published.length);
       expect(settled.map(({ messageId }) => messageId).sort()).toEqual([...published].sort());
       expect(settled.filter(({ result }) => result.kind !== 'done')).toEqual([]);
