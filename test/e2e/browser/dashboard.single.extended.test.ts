@@ -107,9 +107,9 @@ test.each([
       data: { apiKey, url: provider.url },
     });
     const credential = await n8n.api.createCredential(withKey('wrong'));
-    // Without Retry now, the tasks would wait for up to 15 minutes.
+    // Without Retry now, the tasks would wait for up to a day.
     const nodes = [
-      node.trigger(queue, { initialBackoffSeconds: 900 }),
+      node.trigger(queue, { initialBackoffSeconds: 86_400, maxBackoffMinutes: 1440 }),
       node.chain(),
       node.model(credential),
     ];

@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
+import { withRedis } from '../../../src';
+import { readResumeProblem } from '../../../src/monitoring/resumeHealth';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import { type Receiver, startReceiver } from '../../support/mocks/receiver';
 import { ACTION } from '../../support/n8n/swarmWorld';
@@ -99,4 +101,8 @@ test('Run in Parallel resumes its execution without sending the resume request t
     expect(proxied.filter((one) => one.includes('webhook-waiting'))).toEqual([]);
     expect((await world.n8n.api.execution(execution)).status).toBe('success');
   });
+  // Without a trigger's request, n8n's timer would also resume the execution, and this would be a problem.
+  await eventually(async () =>
+    expect(await withRedis(world.redis, readResumeProblem)).toBeUndefined(),
+  );
 });

@@ -80,7 +80,9 @@ function chain(
   modelName = 'own-model',
 ): Parts {
   const root = chainRoot();
-  const model = openAiModel(world, modelName, 1.3, { options: { maxTokens: 1000 } });
+  const model = openAiModel(world, modelName, 1.3, {
+    options: { maxTokens: 1000, timeout: 3_600_000 },
+  });
   const below = [
     { ...model, name: `${name} Model` },
     ...(limits ? [world.node.limitedModel('', limits, `${name} Limits`)] : []),
@@ -262,6 +264,11 @@ test.concurrent('stopping a task aborts its request', async () => {
     ),
   );
   expect(failed.data?.resultData.error?.message).toContain('This task was stopped');
+  await eventually(() =>
+    expect(world.provider.calls.filter(({ taskId }) => taskId === 'hangs')).toMatchObject([
+      { status: 'aborted' },
+    ]),
+  );
 });
 
 test.concurrent('each task in a batch is charged for its own LLM requests', async () => {

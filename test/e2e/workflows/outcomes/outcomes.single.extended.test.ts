@@ -68,7 +68,9 @@ describe('after a Wait node', () => {
       { ...node.wait(), name: `Wait ${name}` },
     ];
     const end = node.task('End', operation, operation === 'deadLetter' ? reason : {});
-    const resume = await waiting(queue, [...again('second'), ...again('third'), end]);
+    // A successful execution would also complete the task.
+    const last = operation === 'complete' ? [end, node.stop()] : [end];
+    const resume = await waiting(queue, [...again('second'), ...again('third'), ...last]);
     await resume();
     await effectOf(`${queue}-second`);
     await resume();

@@ -48,6 +48,9 @@ test.concurrent('after credits were bought, Retry Now is enough', async () => {
   await reaches('credits', 'a', 'retrying');
   provider.configure({ faults: [] });
   await cli('queue', 'retry-now', 'credits', '--all');
+  // A rate limit that stayed blocked would also let the task through, as its probe after a minute.
+  const name = (await world.rateLimits.names()).find((one) => one.includes('mock-credits')) ?? '';
+  expect(await world.rateLimits.state(name)).toMatchObject({ blockedMs: 0 });
   await eventually(() => expect(succeeded(provider.calls)).not.toHaveLength(0));
   expect(await reaches('credits', 'a', 'done')).toMatchObject({ failed_attempts: 0 });
 });

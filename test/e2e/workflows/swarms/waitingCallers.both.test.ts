@@ -1,4 +1,7 @@
+import { withRedis } from '../../../../src';
+import { readResumeProblem } from '../../../../src/monitoring/resumeHealth';
 import { useSharedN8n } from '../../../support/n8n/useSharedN8n';
+import { eventually } from '../../../support/time/until';
 import { Gates } from '../../../support/workflows/parallelCallers';
 import { callerWorkflows, REPORT } from './callerWorkflows';
 
@@ -35,6 +38,10 @@ test.concurrent(
     const { data } = await callers.execution(id, 'success');
     expect(data?.resultData.runData.Call?.[0]?.data?.main?.[0]?.[0]?.json.result).toBe(
       'read held-once',
+    );
+    // Without a trigger's request, n8n's timer would also resume the execution, and this would be a problem.
+    await eventually(async () =>
+      expect(await withRedis(world.redis, readResumeProblem)).toBeUndefined(),
     );
   },
 );
