@@ -201,7 +201,6 @@ test('Retry Now cannot start a retry that release 1.1.0 scheduled before the upg
   await send('old');
   await older.settled(1);
   await older.close();
-  await release.closeIdle();
   const trigger = await world.consume(LATE, failingRuns(1));
   await send('new');
   await eventually(async () => expect((await state()).retrying).toBe(2));

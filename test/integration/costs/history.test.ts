@@ -17,7 +17,6 @@ let release: Release;
 beforeAll(async () => {
   release = await loadRelease('1.1.0');
 });
-afterAll(() => release?.closeIdle());
 
 /**
  * Returns the UTC date `days` days ago. Computed on each call, in case midnight has passed since this file was loaded.

@@ -165,5 +165,4 @@ test('the current build resumes a parent execution whose child tasks ran on the 
   expect(calls).toEqual([WAITING]);
   expect(before.host.runs).toEqual([]);
   await Promise.all([before.close(), children.close()]);
-  await release.closeIdle();
 });

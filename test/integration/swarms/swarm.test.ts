@@ -237,7 +237,7 @@ test('a reopened child that succeeds after its group has closed is counted as do
 });
 
 test('a child that is replayed while a trigger of the last release runs it is counted by its open group', async () => {
-  const { engine, closeIdle } = await loadRelease();
+  const { engine } = await loadRelease();
   const scene = await startScriptedSwarm(world, { engine });
   const top = await scene.split('root', ['a', 'b']);
   await scene.end('a', FAILED);
@@ -245,7 +245,6 @@ test('a child that is replayed while a trigger of the last release runs it is co
   for (const id of ['root', 'b', 'a', 'join']) await scene.end(id);
   const swarm = await inScope(world, (scope) => readSwarm(scope, top));
   expect(swarm).toMatchObject({ state: 'done', progress: { done: 2 } });
-  await closeIdle();
 });
 
 test('cancelling a swarm also cancels a nested group whose parent task has expired', async () => {
@@ -354,13 +353,12 @@ describe.each(RELEASES)('with a trigger from release %s', (version) => {
   test.each(['that version', ...(version === LAST_RELEASE ? ['this version'] : [])])(
     'groups fanned out by %s can be viewed as a tree and cancelled',
     async (sender) => {
-      const { engine, closeIdle } = await loadRelease(version);
+      const { engine } = await loadRelease(version);
       const before = Date.now();
       const scene = await startScriptedSwarm(world, { engine });
       const plan = sender === 'that version' ? { engine } : {};
       const top = await scene.split('root', ['a', 'b', 'idle'], plan);
       const nested = await scene.split('a', ['x', 'y'], plan);
-      await closeIdle();
       await scene.pay('x', 1);
       await scene.pay('b', 2);
       for (const id of ['root', 'a', 'x']) await scene.end(id);

@@ -159,5 +159,4 @@ test('Cancel All of the previous release is complete while a current trigger run
   const request = { queueId, broker: undefined, dryRun: false };
   const report = await cancelAllAs(new Operator({ name: 'test', withRedis }), request);
   expect(report).toMatchObject({ isComplete: true, warnings: [] });
-  await release.closeIdle();
 });

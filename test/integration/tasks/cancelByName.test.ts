@@ -228,7 +228,6 @@ test.each([
     await queue.send('id', 'after', BY_CONTENT);
     await (await queue.consume()).settled(2);
     expect(queue.texts()).toEqual(['after']);
-    await release.closeIdle();
   },
 );
 

@@ -302,7 +302,6 @@ test('a task from version 1.1.0 can be found by ID after the current version has
   await today.running.settled(1);
   expect(await today.get('doc-42')).toMatchObject({ key, state: 'done' });
   expect(await today.listed()).toEqual({ done: ['doc-42'] });
-  await release.closeIdle();
 });
 
 test('a task can be found by ID during a Redis Cluster slot migration', async () => {

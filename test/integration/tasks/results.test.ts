@@ -228,7 +228,6 @@ test('the previous release reads a large result', async () => {
   const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
     Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
   );
-  await release.closeIdle();
   expect([task, child]).toMatchObject([
     { state: 'done', result: LARGE },
     { state: 'done', result: LARGE },

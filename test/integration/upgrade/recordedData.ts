@@ -80,10 +80,7 @@ export function recordedDataOf<Name extends keyof Recordings>(
     const queues = stored.definitions.queues.map((queue) => queue.name);
     for (const queue of queues) await world.plain.channel.purgeQueue(queue);
   });
-  afterEach(async () => {
-    await world.end();
-    await release.closeIdle();
-  });
+  afterEach(() => world.end());
   return {
     stored,
     get release() {

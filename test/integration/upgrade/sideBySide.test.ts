@@ -121,7 +121,6 @@ describe(`the current build running alongside release ${LAST_RELEASE}`, () => {
   beforeAll(async () => {
     release = await loadRelease();
   });
-  afterEach(() => release.closeIdle());
 
   test.each([
     ['a new trigger and old workers', () => [today, release.engine] as const],

@@ -64,7 +64,6 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ from }) =
     release = await loadRelease();
     [first, second] = from === LAST_RELEASE ? [release, today] : [today, release];
   });
-  afterEach(() => release.closeIdle());
 
   /**
    * Simulates a deployment: starts a trigger of the build `first`, calls `begin` to give it work, and replaces it with

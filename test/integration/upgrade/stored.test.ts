@@ -41,7 +41,6 @@ afterEach(async () => {
   await monitor?.close();
   monitor = undefined;
   await world.end();
-  await release.closeIdle();
 });
 
 const withRedis: Parameters<typeof today.followExecution>[0] = (act) =>

@@ -41,7 +41,6 @@ describe('a conversation that release 1.1.0 left unfinished', () => {
     await say('a', 'one');
     await host.started(1);
     await leaving.close();
-    await release.closeIdle();
     const { event } = await world.consume(CHATS, host);
     await say('a', 'two');
     await event('message_collected', ({ key }) => key === 'two');

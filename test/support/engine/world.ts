@@ -32,7 +32,7 @@ import { connectPlainBroker, type PlainBroker } from '../clients/plainRabbitmq';
 import { connectPlainRedisAt, type AnyPlainRedis } from '../clients/plainRedis';
 import type { RabbitMqNode } from '../servers/rabbitMqNode';
 import type { RedisAddress } from '../servers/redisAddress';
-import type { Engine } from '../releases/release';
+import { closeIdleReleases, type Engine } from '../releases/release';
 import { until } from '../time/until';
 import { Watchers } from '../time/watchers';
 import { borrowVhost, type BorrowedVhost } from '../servers/vhostPool';
@@ -212,6 +212,7 @@ export async function newWorld(
       await closeTriggers(open);
       await closeIdlePublishers();
       await closeIdleRedisClients();
+      await closeIdleReleases();
       await plain.close();
       await keys.close();
       await vhost.giveBack();

@@ -47,8 +47,6 @@ export interface Build {
 export interface Release extends Build {
   /** The entry point of the release's CLI. */
   readonly agentSwarm: typeof agentSwarm;
-  /** Closes the engine's idle pooled connections. */
-  closeIdle(): Promise<void>;
   /** Loads the first module in `paths` that exists in the release. Paths are relative to its `dist/src`. */
   internal(...paths: string[]): unknown;
 }
@@ -79,6 +77,14 @@ export async function unpackRelease(version = LAST_RELEASE): Promise<string> {
   return folder;
 }
 
+/** The functions that close the idle connections of each loaded release. */
+const pools = new Set<() => Promise<void>>();
+
+/** Closes the idle pooled connections of all loaded releases. */
+export async function closeIdleReleases(): Promise<void> {
+  await Promise.all([...pools].map((close) => close()));
+}
+
 export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
   const source = join(await unpackRelease(version), 'dist', 'src');
   const load = createRequire(join(source, 'index.js'));
@@ -93,6 +99,7 @@ export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
   const { closeIdleRedisClients } = internal('redis/client') as {
     closeIdleRedisClients(): Promise<void>;
   };
+  pools.add(closeIdlePublishers).add(closeIdleRedisClients);
   const { agentSwarm } = internal('cli/program') as Pick<Release, 'agentSwarm'>;
   return {
     engine: internal('index') as Engine,
@@ -105,8 +112,5 @@ export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
     }),
     agentSwarm,
     internal,
-    async closeIdle() {
-      await Promise.all([closeIdlePublishers(), closeIdleRedisClients()]);
-    },
   };
 }
