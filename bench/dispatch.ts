@@ -29,7 +29,7 @@ import { machine, readOptions, rounded } from './shared/benchmark';
 
 const load = createRequire(__filename);
 // Load the compiled build, as the node does. The same code is slower when transpiled on the fly.
-const pack = load('../../dist/src/index.js') as typeof engineFace;
+const pack = load('../dist/src/index.js') as typeof engineFace;
 
 const { items: count, rounds, say } = readOptions({ items: 10_000, rounds: 3 });
 const QUEUE = 'bench';
