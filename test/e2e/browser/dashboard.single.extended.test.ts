@@ -95,7 +95,8 @@ const send = (queue: string, name: string, count: number) =>
 
 test.each([
   ['a few tasks wait for their retry', 4, /The last \d+ attempts in/],
-  ['the failures amount to an outage', 20, /keep failing/],
+  // Ten failures make an outage. An eleventh task would become its trial, and end it without Retry now.
+  ['the failures amount to an outage', 10, /keep failing/],
 ])(
   'after a wrong API key is fixed, Retry now finishes all tasks when %s',
   async (_when, count, title) => {
@@ -125,7 +126,7 @@ test.each([
     const page = await open();
     const problem = page.locator('.problem', { hasText: title });
     const retrying = page.locator('tr', { hasText: queue }).locator('[data-title=Retrying]');
-    await retrying.getByText(count < 10 ? String(count) : /\d\d/).waitFor();
+    await retrying.getByText(String(count)).waitFor();
     expect(await problem.innerText()).toMatch(/401.*Fix the credential in n8n/s);
     const execution = await problem.getByRole('link', { name: 'Execution' }).getAttribute('href');
     expect((await n8n.api.executionEnd(execution?.split('/').at(-1) ?? '')).status).toBe('error');
