@@ -166,18 +166,21 @@ export function n8nApi(http: N8nHttp): N8nApi {
         },
         timeoutMs,
       ),
-    recorded: (count, filter, timeoutMs) =>
-      untilWithBackoff(
+    async recorded(count, filter, timeoutMs) {
+      const { found } = await untilWithBackoff(
         `${count} executions`,
         async () => {
           const found = await executions(filter);
-          return found.length >= count && found;
+          // Wrap the list, because an empty one is the result for a count of 0, and would not end the wait.
+          return found.length >= count && { found };
         },
         timeoutMs,
       ).catch(async (cause: unknown) => {
         const saved = await describeSaved(filter).catch(() => 'unknown');
         const wanted = `${count} executions with ${JSON.stringify(filter)}`;
         throw new Error(`Expected ${wanted}. The newest executions: ${saved}`, { cause });
-      }),
+      });
+      return found;
+    },
   };
 }
