@@ -101,7 +101,7 @@ test('Run in Parallel resumes its execution without sending the resume request t
     expect(proxied.filter((one) => one.includes('webhook-waiting'))).toEqual([]);
     expect((await world.n8n.api.execution(execution)).status).toBe('success');
   });
-  // Without a trigger's request, n8n's timer would also resume the execution, and this would be a problem.
+  // n8n's timer would also resume the execution, but the package records that as a resume problem.
   await eventually(async () =>
     expect(await withRedis(world.redis, readResumeProblem)).toBeUndefined(),
   );

@@ -39,7 +39,7 @@ test.concurrent(
     expect(data?.resultData.runData.Call?.[0]?.data?.main?.[0]?.[0]?.json.result).toBe(
       'read held-once',
     );
-    // Without a trigger's request, n8n's timer would also resume the execution, and this would be a problem.
+    // n8n's timer would also resume the execution, but the package records that as a resume problem.
     await eventually(async () =>
       expect(await withRedis(world.redis, readResumeProblem)).toBeUndefined(),
     );
