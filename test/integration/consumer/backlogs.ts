@@ -106,6 +106,17 @@ export function backlogsOf(world: World) {
       await eventually(() => world.plain.depth(`work.lane.${lane}`));
       await world.plain.waitForDepth(`work.lane.${lane}`, count);
     },
+    /**
+     * Waits until `count` updates of a key have moved to the new overflow queue `work.lane.0`. The trigger's first read
+     * of that queue races with the first move, so the first update may be ready or unacked.
+     */
+    updatesMoved: (count: number) =>
+      eventually(async () => {
+        const queue = 'work.lane.0';
+        // In this order, an update that is read between the two queries is not counted twice.
+        const unacked = await world.plain.unacked(queue);
+        expect(unacked + (await world.plain.depth(queue)).ready).toBe(count);
+      }),
     unacked: () => sum((queue) => world.plain.unacked(queue)),
     messages: () =>
       sum(

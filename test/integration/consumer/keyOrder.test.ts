@@ -16,7 +16,7 @@ import { startKillableProcess } from './crashes/killableProcess';
 /* With one trigger, the updates of a key run in the order in which they were sent. */
 
 const world = useServers();
-const { tasks, updates, inLane, declare } = backlogsOf(world);
+const { tasks, updates, inLane, updatesMoved, declare } = backlogsOf(world);
 const { retry } = controlsOf(world);
 
 const HOUR_MS = 3_600_000;
@@ -136,7 +136,7 @@ test('updates in the trigger, in a spill lane and on the wire keep their order w
     redis: world.redis,
   });
   await SENDERS.Dispatch(named('k', 100));
-  await inLane(0, 98);
+  await updatesMoved(98);
   killable.freeze();
   await SENDERS.Dispatch(named('k', 50, 100));
   await expireLeases(world);
@@ -149,15 +149,16 @@ test('updates in the trigger, in a spill lane and on the wire keep their order w
 test('updates that a crash has doubled in their spill lane run once', async () => {
   const { host, settled } = await start();
   await SENDERS.Dispatch(named('k', 150));
-  await inLane(0, 148);
-  const { channel } = world.plain;
-  const moved: (GetMessage | false)[] = [];
-  while (moved.length < 148) moved.push(await channel.get('work.lane.0', { noAck: true }));
-  for (const one of [...moved, ...moved])
-    if (one) channel.sendToQueue('work.lane.0', one.content, one.properties);
-  await inLane(0, 296);
+  await updatesMoved(148);
+  const moved = await world.plain.drain('work.lane.0');
+  expect(moved.length).toBeGreaterThanOrEqual(147);
+  await Promise.all(
+    [...moved, ...moved].map(({ content, properties }) =>
+      world.plain.publish('work.lane.0', content, properties),
+    ),
+  );
   host.release();
-  await settled(298);
+  await settled(150 + moved.length);
   expect(host.order).toEqual(named('k', 150));
 });
 
@@ -249,10 +250,12 @@ test('updates from senders with and without order numbers keep the order of the 
 test('a key does not wait for updates that were purged from their spill lane', async () => {
   const { host } = await start();
   await updates('k', 50);
-  await inLane(0, 48);
-  await world.plain.channel.purgeQueue('work.lane.0');
+  await updatesMoved(48);
+  const { messageCount: purged } = await world.plain.channel.purgeQueue('work.lane.0');
+  expect(purged).toBeGreaterThanOrEqual(47);
   await updates('k', 1, { from: 50 });
-  expect(await host.release().ran('k', 3)).toEqual(['k/0', 'k/1', 'k/50']);
+  const left = [...named('k', 50 - purged), 'k/50'];
+  expect(await host.release().ran('k', left.length)).toEqual(left);
   expect(await asideKeys()).toEqual([]);
 });
 

@@ -25,7 +25,8 @@ import { startKillableProcess } from './crashes/killableProcess';
  */
 
 const world = useServers();
-const { tasks, updates, lanes, inLane, unacked, messages, declare } = backlogsOf(world);
+const { tasks, updates, lanes, inLane, updatesMoved, unacked, messages, declare } =
+  backlogsOf(world);
 
 const PREFETCH = 5;
 
@@ -439,7 +440,7 @@ describe('a backlog of updates with the same key', () => {
   test('keeps its order when the workflow is republished while the first update is running', async () => {
     const first = await start({ tenantAtOnce: 0, drainMs: 0 });
     await updates('k', 60);
-    await inLane(0, 58);
+    await updatesMoved(58);
     await first.close();
     const { host, event } = await start({ tenantAtOnce: 0 }, new GatedHost().release());
     await event('waiting_for_lease');
@@ -459,7 +460,7 @@ describe('a backlog of updates with the same key', () => {
   test('lets the retry of the first update run before the remaining updates', async () => {
     const { host } = await start({ tenantAtOnce: 0, retry: SOON });
     const sent = await updates('k', 100);
-    await inLane(0, 98);
+    await updatesMoved(98);
     host.runs[0]?.end(failure());
     expect(await host.release().ran('k', 101)).toEqual(['k/0', ...sent]);
   });
