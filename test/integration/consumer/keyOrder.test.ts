@@ -11,10 +11,11 @@ import { LONG_HOLD, settingsOf, useServers, type TriggerOptions } from '../../su
 import { expireLeases, LONG_LEASE } from '../../support/engine/leases';
 import { backlogsOf, CAPACITY, GatedHost, named, requeuesOf } from './backlogs';
 import { controlsOf } from './controls';
-import { startKillableProcess } from './crashes/killableProcess';
+import { useKillableProcesses } from './crashes/killableProcess';
 
 /* With one trigger, the updates of a key run in the order in which they were sent. */
 
+const startKillableProcess = useKillableProcesses();
 const world = useServers();
 const { tasks, updates, inLane, updatesMoved, declare } = backlogsOf(world);
 const { retry } = controlsOf(world);

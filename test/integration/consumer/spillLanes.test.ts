@@ -17,13 +17,14 @@ import {
 } from '../../support/engine/world';
 import { expireLeases, LONG_LEASE } from '../../support/engine/leases';
 import { backlogsOf, CAPACITY, countOf, GatedHost, named, requeuesOf } from './backlogs';
-import { startKillableProcess } from './crashes/killableProcess';
+import { useKillableProcesses } from './crashes/killableProcess';
 
 /*
  * A backlog is the set of tasks that wait for the same tenant's limit or the same key. When it outgrows the trigger's
  * in-memory capacity, it moves to an overflow queue in RabbitMQ (`SpillLane`), so that other tasks are not blocked.
  */
 
+const startKillableProcess = useKillableProcesses();
 const world = useServers();
 const { tasks, updates, lanes, inLane, updatesMoved, unacked, messages, declare } =
   backlogsOf(world);

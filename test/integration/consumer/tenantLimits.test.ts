@@ -16,8 +16,9 @@ import {
   type MoreStart,
 } from '../../support/engine/world';
 import { expireLeases, LONG_LEASE } from '../../support/engine/leases';
-import { startKillableProcess } from './crashes/killableProcess';
+import { useKillableProcesses } from './crashes/killableProcess';
 
+const startKillableProcess = useKillableProcesses();
 const world = useServers();
 const limit = rateLimitForEachTest(world);
 

@@ -12,7 +12,7 @@ import { integrationServers } from '../../support/servers/integrationServers';
 import { startRedis } from '../../support/servers/redis';
 import { eventually } from '../../support/time/until';
 import { newWorld, NO_RETRY, settingsOf, useServers } from '../../support/engine/world';
-import { startKillableProcess } from '../consumer/crashes/killableProcess';
+import { useKillableProcesses } from '../consumer/crashes/killableProcess';
 import { expireLeases, LONG_LEASE } from '../../support/engine/leases';
 import {
   callsOf,
@@ -25,6 +25,7 @@ import {
   textsOf,
 } from './chats';
 
+const startKillableProcess = useKillableProcesses();
 const world = useServers();
 const chats = chatsIn(world);
 

@@ -51,3 +51,17 @@ export function startKillableProcess(): KillableProcess {
     },
   };
 }
+
+/**
+ * Returns `startKillableProcess` for processes that end with their test. A process that a failed test left running would
+ * take messages from the next test, which reuses the vhost.
+ */
+export function useKillableProcesses(): () => KillableProcess {
+  const started: KillableProcess[] = [];
+  afterEach(() => Promise.all(started.splice(0).map((one) => one.kill())));
+  return () => {
+    const killable = startKillableProcess();
+    started.push(killable);
+    return killable;
+  };
+}
