@@ -98,11 +98,6 @@ export const output = (page: Page): Locator => ndvOf(page).getByTestId('output-p
 const tableOf = (page: Page): Locator =>
   output(page).getByTestId('ndv-data-container').getByRole('table');
 
-/**
- * Timeout for a workflow run, in ms. It is long because a new rate limit admits no request until Redis has been up for
- * a minute.
- */
-
 export async function closeForm(page: Page): Promise<void> {
   await page.getByTestId('ndv-close-button').first().click();
   await ndvOf(page).waitFor({ state: 'detached' });
