@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core';
 
 import { personalise, readExample } from '../../../scripts/demo/workflows';
 import { type Editor, openEditor } from '../../support/browser/editor';
+import { sizeForTier } from '../../support/jest/seed';
 import type { PublicationStatus, SavedWorkflow } from '../../support/n8n/n8nRecords';
 import { eventually, eventuallyWithBackoff } from '../../support/time/until';
 import {
@@ -15,11 +16,14 @@ import {
 } from '../../support/browser/editorSteps';
 import { useSharedN8n } from '../../support/n8n/useSharedN8n';
 
-// Follows docs/list-job.md with 300 rows, of which seven have notes that the provider rejects as too long.
+// Follows docs/list-job.md with a list in which seven rows have notes that the provider rejects as too long.
 
 const START = 'Manual Trigger';
 const PARALLEL = 'Run in Parallel';
-const FAILING = [3, 28, 53, 78, 103, 128, 153];
+/** Even in the gate, this is more than the 50 rows that a Data Table node returns by default. */
+const ROWS = sizeForTier(300);
+const FAILING = [3, 13, 23, 33, 43, 53, 63];
+const DONE = ROWS - FAILING.length;
 
 interface Row {
   readonly company: string;
@@ -30,7 +34,7 @@ interface Row {
 
 /** The mock provider aims its faults at the task ID in a prompt, which here is at the end of the long notes. */
 const LONG_NOTES = `${'We talked at length. '.repeat(20)}task_id: too-long`;
-const OPEN = Array.from({ length: 300 }, (_, at): Row => ({
+const OPEN = Array.from({ length: ROWS }, (_, at): Row => ({
   company: `Company ${at + 1}`,
   notes: FAILING.includes(at + 1) ? LONG_NOTES : 'Wants a quote.',
   // A cell that was cleared holds an empty string.
@@ -92,9 +96,14 @@ async function run(): Promise<void> {
   await page.getByTestId(`execute-workflow-button-${START}`).click();
 }
 
-/** Runs the workflow to its end, and checks the summary that Run in Parallel shows. */
-async function runUntil(summary: RegExp): Promise<void> {
+/** Runs the workflow until `total` rows are paid for and it has ended. Checks the summary that Run in Parallel shows. */
+async function runUntil(total: number, summary: RegExp): Promise<void> {
   await run();
+  // A busy machine can exceed the time limit for the whole list, so wait for one row at a time.
+  while (paid.length < total) {
+    const before = paid.length;
+    await eventually(() => expect(paid.length).toBeGreaterThan(before));
+  }
   await page.getByText('Workflow executed successfully').waitFor();
   await openNode(page, PARALLEL);
   await output(page).getByText(summary).waitFor();
@@ -138,13 +147,13 @@ test('a list job erases no cell when it is tested too early or rows fail, and a 
   await page.getByRole('button', { name: 'Got it' }).click();
   // Dismiss the checklist that n8n shows after the first publication.
   await page.keyboard.press('Escape');
-  await runUntil(/^293 done, 7 failed, \$0\.\d+$/);
+  await runUntil(DONE, new RegExp(`^${DONE} done, 7 failed, \\$0\\.\\d+$`));
   const failed = (row: Row) => ({ ...row, error: expect.stringContaining('Bad request') });
   expect(await readRows()).toEqual([
     ...WRITTEN,
     ...OPEN.map((row) => (row.notes === LONG_NOTES ? failed(row) : summarised(row))),
   ]);
-  expect(paid).toHaveLength(293);
+  expect(paid).toHaveLength(DONE);
 
   // Remove the first run's notification, which would be taken for that of the second.
   await page.reload();
@@ -158,7 +167,7 @@ test('a list job erases no cell when it is tested too early or rows fail, and a 
   });
   await closeForm(page);
   await publishWorker();
-  await runUntil(/^7 done, \$0\.\d+$/);
+  await runUntil(ROWS, /^7 done, \$0\.\d+$/);
   expect(await readRows()).toEqual([...WRITTEN, ...OPEN.map(summarised)]);
   expect(paid.sort()).toEqual(OPEN.map(({ company }) => company).sort());
 });

@@ -9,9 +9,12 @@ const { AGENT_SWARM_GATE, MODEL_RUNS, MODEL_SEED } = process.env;
  */
 export const SEED = Number(MODEL_SEED ?? (MODEL_RUNS ? randomInt(2 ** 31) : 1));
 
-/** Returns how many random cases a model runs: `full` in the whole suite, and a quarter of that in the gate. */
-export const modelRuns = (full: number): number =>
-  Number(MODEL_RUNS ?? (AGENT_SWARM_GATE ? Math.ceil(full / 4) : full));
+/** Returns `full` in the whole suite, and a quarter of that in the gate. */
+export const sizeForTier = (full: number): number =>
+  AGENT_SWARM_GATE ? Math.ceil(full / 4) : full;
+
+/** Returns how many random cases a model runs. */
+export const modelRuns = (full: number): number => Number(MODEL_RUNS ?? sizeForTier(full));
 
 // Jest loads this file before each test file (jest.config.cjs). fast-check would otherwise take its seed from the clock.
 fc.configureGlobal({ seed: SEED, numRuns: Number(MODEL_RUNS ?? 100) });
