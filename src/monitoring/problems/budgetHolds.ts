@@ -2,8 +2,8 @@ import { counted, figure } from '../../core/format';
 import { formatDollars } from '../../costs/format';
 import { dayIn } from '../../costs/periods';
 import type { SpentBudget } from '../../domain/outcome';
+import type { Wording } from '../../domain/wording';
 import { WHOLE_QUEUE } from '../../queues/budgetHolds';
-import type { Wording } from './kind';
 
 /** How many held tenants a text names. */
 const MAX_NAMED = 5;

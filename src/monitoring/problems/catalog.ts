@@ -1,11 +1,11 @@
 import { splitAt } from '../../costs/report';
+import type { Wording } from '../../domain/wording';
 import {
   type ProblemKind,
   problemIdOf,
   type RuleContext,
   type Subject,
   type SubjectResult,
-  type Wording,
 } from './kind';
 import { LIMIT_PROBLEMS, MONTHLY } from './limits';
 import { QUEUE_PROBLEMS } from './queues';

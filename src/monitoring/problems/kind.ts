@@ -1,4 +1,5 @@
 import type { CauseCount } from '../../domain/failures';
+import type { Wording } from '../../domain/wording';
 import type { Snapshot } from '../snapshot';
 import type { Thresholds } from './thresholds';
 
@@ -53,18 +54,6 @@ export interface DeadLetterScan {
  * `unknown` means that the data is unavailable.
  */
 export type Condition = 'problem' | 'ok' | 'between' | 'unknown';
-
-/** What every interface says about a problem. */
-export interface Wording {
-  /** Describes the current state. If the condition is `ok`, this is the text of the resolved alert. */
-  readonly text: string;
-  /** Sentences that follow `text`, such as the last error. */
-  readonly detail?: string | undefined;
-  /** The remedy. */
-  readonly hint: string;
-  /** When the problem began, if that is recorded. */
-  readonly since?: Date | undefined;
-}
 
 export interface RuleResult extends Wording {
   readonly condition: Condition;

@@ -1,5 +1,6 @@
 import { counted, sentence } from '../../core/format';
 import { describeCause } from '../../domain/failures';
+import type { Wording } from '../../domain/wording';
 import { WHOLE_QUEUE } from '../../queues/budgetHolds';
 import { describePause, howToResume, pausedSince, type QueuePause } from '../../queues/controls';
 import { listNames } from '../../queues/missingTopology';
@@ -17,7 +18,6 @@ import {
   type ProblemKind,
   type RuleContext,
   type RuleResult,
-  type Wording,
 } from './kind';
 
 /** The problems of a queue. */

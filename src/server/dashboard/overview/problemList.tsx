@@ -2,8 +2,8 @@ import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
 import { counted, figure, sentence } from '../../../core/format';
 import { currentTime } from '../../../core/time';
+import type { Wording } from '../../../domain/wording';
 import type { Problem } from '../../../monitoring/problems/finder';
-import type { Wording } from '../../../monitoring/problems/kind';
 import { wordingOfPause } from '../../../monitoring/problems/queues';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { MAX_BUDGETS } from '../observation';
