@@ -1,29 +1,59 @@
 /**
- * The layers of the source tree, lowest first. A folder imports only from folders of lower levels, never from its own
- * level. Type imports count. docs/development/architecture.md says what each folder holds.
+ * The subfolders of each layered folder, lowest level first. A subfolder imports only from subfolders of lower levels:
+ * never from its own level, nor from the files beside it. Type imports count. docs/development/architecture.md says what
+ * each folder holds.
  */
 export const LEVELS = {
-  src: [
+  src: [['base'], ['llm'], ['engine'], ['operations'], ['server'], ['cli']],
+  'src/base': [
     ['core'],
+    ['jsonSchema'],
     ['domain'],
-    ['messages', 'telemetry'],
+    ['failures', 'messages', 'telemetry'],
     ['rabbitmq', 'redis'],
-    ['queues', 'payloads', 'rateLimiter', 'costs', 'callbacks'],
-    ['dispatch', 'monitoring', 'conversations'],
+  ],
+  'src/llm': [
+    ['providers', 'spending'],
+    ['prices', 'rateLimiter', 'responseCache'],
+    ['costReports'],
+  ],
+  'src/engine': [
+    ['queues', 'payloads', 'callbacks', 'conversations'],
+    ['dispatch'],
     ['groups'],
     ['tasks'],
-    ['deadLetters', 'metering', 'swarms'],
-    ['actions'],
-    ['consumer', 'server'],
-    ['cli', 'compat'],
+    ['deadLetters', 'metering'],
+    ['consumer'],
+    ['preview'],
   ],
+  'src/engine/tasks': [
+    ['records'],
+    ['lists', 'lookup'],
+    ['outcomes'],
+    ['cancel', 'execution'],
+    ['lifecycle'],
+  ],
+  'src/engine/consumer': [['setup', 'admission', 'settlement'], ['delivery'], ['session']],
+  'src/operations': [['monitoring', 'swarmTree'], ['actions']],
+  'src/server': [['intake', 'dashboard']],
   nodes: [
-    ['shared'],
-    ['internals', 'legacy'],
-    ['activation', 'executions'],
-    ['metering'],
+    ['lib'],
     ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],
     ['RunInParallel'],
+  ],
+  'nodes/lib': [
+    ['forms'],
+    ['legacyForms', 'n8nInternals'],
+    ['langchain', 'activation'],
+    ['executions'],
+    ['metering'],
+  ],
+  'nodes/lib/n8nInternals': [
+    ['access'],
+    ['instance', 'runningExecution'],
+    ['runData'],
+    ['otherExecutions'],
+    ['resuming'],
   ],
 };
 
@@ -36,13 +66,13 @@ function layerRules([root, levels]) {
     // `$1` is the importing folder itself.
     ...levels.map((folders, level) =>
       rule(
-        `${root}-imports-only-lower-levels`,
+        'imports-only-lower-levels',
         { path: inFolders(root, folders) },
         { path: `^${root}/`, pathNot: inFolders(root, ['$1', ...levels.slice(0, level).flat()]) },
       ),
     ),
-    rule(`${root}-folder-needs-a-level`, withoutLevel, {}),
-    rule(`${root}-folder-needs-a-level`, {}, withoutLevel),
+    rule('folder-needs-a-level', withoutLevel, {}),
+    rule('folder-needs-a-level', {}, withoutLevel),
   ];
 }
 
@@ -53,8 +83,8 @@ export default {
     ...Object.entries(LEVELS).flatMap(layerRules),
     rule(
       'undeclared-properties-stay-in-the-adapter',
-      { pathNot: '^nodes/internals/' },
-      { path: '^nodes/internals/context\\.ts$' },
+      { pathNot: '^nodes/lib/n8nInternals/' },
+      { path: '^nodes/lib/n8nInternals/access/context\\.ts$' },
     ),
     rule(
       'cli-does-not-import-the-dashboard',
@@ -64,13 +94,8 @@ export default {
     rule(
       'only-actions-write-the-audit-log',
       // The dashboard's screen reads the log, and `logAct` is a released export.
-      { pathNot: '^src/(actions/|index\\.ts$|server/dashboard/auditLog\\.tsx$)' },
-      { path: '^src/actions/auditLog\\.ts$' },
-    ),
-    rule(
-      'consumer-subfolders-are-independent',
-      { path: '^src/consumer/([^/]+)/' },
-      { path: '^src/consumer/', pathNot: '^src/consumer/$1/' },
+      { pathNot: '^src/(operations/actions/|index\\.ts$|server/dashboard/auditLog\\.tsx$)' },
+      { path: '^src/operations/actions/auditLog\\.ts$' },
     ),
   ],
   options: { includeOnly: '^(src|nodes|credentials)/', tsPreCompilationDeps: true },

@@ -25,7 +25,7 @@ const engineImports = (...allowed) => [
       '@opentelemetry/api': 'telemetry',
     })
       .filter(([name]) => !allowed.includes(name))
-      .map(([name, folder]) => ({ name, message: `Only src/${folder} imports ${name}.` })),
+      .map(([name, folder]) => ({ name, message: `Only src/base/${folder} imports ${name}.` })),
     patterns: [
       {
         group: ['n8n-*', '@n8n/*', '**/nodes/**', '**/credentials/**'],
@@ -49,26 +49,36 @@ const RESTRICTED_EVERYWHERE = [
   },
 ];
 
-/** Patterns that match the names of undocumented n8n and LangChain internals. */
-const INTERNALS = [
-  ...[
+/** Restricts the names of undocumented internals, given as patterns, to the folder of their adapter. */
+const internals = (folder, names) => ({
+  selector: `Identifier[name=/^(${names.join('|')})$/]`,
+  message: `Use this internal through nodes/lib/${folder}.`,
+});
+
+const N8N_INTERNALS = [
+  internals('n8nInternals', [
     'additionalData',
     'runExecutionData',
     'IRunExecutionData',
     'nodeExecutionStack',
     'executeData',
     'parentNode',
-  ],
-  ...[
-    '_generate',
-    '_stream\\w+',
-    '_llmType',
-    '_convert\\w+',
-    'lc_\\w+',
-    'clientConfig',
-    'onFailedAttempt',
-  ],
+  ]),
+  {
+    selector: 'MemberExpression[object.object.name="process"][object.property.name="env"]',
+    message: "Read n8n's settings with n8nSetting.",
+  },
 ];
+
+const LANGCHAIN_INTERNALS = internals('langchain', [
+  '_generate',
+  '_stream\\w+',
+  '_llmType',
+  '_convert\\w+',
+  'lc_\\w+',
+  'clientConfig',
+  'onFailedAttempt',
+]);
 
 /** The tests, and the tools that are built from their fixtures. */
 const TEST_CODE = ['{test,bench}/**/*.ts', 'scripts/{fixtures,pictures}/*.ts'];
@@ -128,25 +138,32 @@ export default defineConfig(
     rules: { 'no-console': 'error', 'no-restricted-imports': engineImports() },
   },
   {
-    files: ['src/rabbitmq/**/*.ts'],
+    files: ['src/base/rabbitmq/**/*.ts'],
     rules: { 'no-restricted-imports': engineImports('amqplib') },
   },
   {
-    files: ['src/redis/**/*.ts'],
+    files: ['src/base/redis/**/*.ts'],
     rules: { 'no-restricted-imports': engineImports('ioredis') },
   },
   {
-    files: ['src/telemetry/**/*.ts'],
+    files: ['src/base/telemetry/**/*.ts'],
     rules: { 'no-restricted-imports': engineImports('@opentelemetry/api') },
   },
   {
     files: ['src/**/*.{ts,tsx}'],
-    ignores: ['src/rabbitmq/**', 'src/consumer/settlement/settle.ts', 'src/deadLetters/**'],
+    ignores: [
+      'src/base/rabbitmq/**',
+      'src/engine/consumer/settlement/settle.ts',
+      'src/engine/deadLetters/**',
+    ],
     rules: {
       'no-restricted-syntax': [
         'error',
         ...RESTRICTED_EVERYWHERE,
-        calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settlement/settle.ts.'),
+        calls(
+          '/^(ack|ackAll)$/',
+          'Deliveries are acked in src/engine/consumer/settlement/settle.ts.',
+        ),
         calls(
           '/^(nack|nackAll|requeueSome)$/',
           'A nack counts toward the delivery limit and requeues at once.',
@@ -156,7 +173,7 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.{ts,tsx}'],
-    ignores: ['src/redis/script.ts'],
+    ignores: ['src/base/redis/script.ts'],
     rules: {
       'no-restricted-properties': [
         'error',
@@ -219,7 +236,7 @@ export default defineConfig(
     files: ['nodes/**/*.ts'],
     extends: [community, nodesBase('nodes')],
     rules: {
-      // Off: the engine throws its own error classes, which nodes/shared/errors.ts converts to n8n's node errors.
+      // Off: the engine throws its own error classes, which nodes/lib/forms/errors.ts converts to n8n's node errors.
       '@n8n/community-nodes/require-node-api-error': 'off',
       // Off: the rule expects the icon in the node class, but ours is in description.ts.
       // test/repository/package.test.ts checks the icon files.
@@ -235,31 +252,33 @@ export default defineConfig(
   },
   {
     files: ['nodes/**/*.ts'],
-    ignores: ['nodes/internals/**'],
     rules: {
       'no-restricted-syntax': [
         'error',
         ...RESTRICTED_EVERYWHERE,
-        {
-          selector: `Identifier[name=/^(${INTERNALS.join('|')})$/]`,
-          message: 'Use internals of n8n and LangChain through nodes/internals.',
-        },
-        {
-          selector: 'MemberExpression[object.object.name="process"][object.property.name="env"]',
-          message: "Read n8n's settings with n8nSetting.",
-        },
+        ...N8N_INTERNALS,
+        LANGCHAIN_INTERNALS,
       ],
     },
   },
   {
+    files: ['nodes/lib/n8nInternals/**/*.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...RESTRICTED_EVERYWHERE, LANGCHAIN_INTERNALS] },
+  },
+  {
+    files: ['nodes/lib/langchain/**/*.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...RESTRICTED_EVERYWHERE, ...N8N_INTERNALS] },
+  },
+  {
     files: ['nodes/**/*.ts'],
-    ignores: ['nodes/shared/versions.ts'],
+    ignores: ['nodes/lib/forms/versions.ts'],
     rules: {
       'no-restricted-properties': [
         'error',
         {
           property: 'typeVersion',
-          message: 'Name the difference in nodes/shared/versions.ts, and read it with behaviourOf.',
+          message:
+            'Name the difference in nodes/lib/forms/versions.ts, and read it with behaviourOf.',
         },
       ],
     },

@@ -24,7 +24,7 @@ const OUTPUT_SCHEMAS = 'nodes/AgentSwarm/__schema__';
  * `VERSIONS` is imported from the TypeScript source, because `npm run dev` copies the assets before it compiles.
  */
 const copyOutputSchemas = async () => {
-  const { VERSIONS } = tsx.require('./nodes/shared/versions.ts', __filename);
+  const { VERSIONS } = tsx.require('./nodes/lib/forms/versions.ts', __filename);
   const first = `dist/${OUTPUT_SCHEMAS}/v1.0.0`;
   for (const version of VERSIONS) {
     const [major, minor = 0] = String(version).split('.');

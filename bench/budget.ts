@@ -6,7 +6,7 @@
  * Arguments: --tasks 10000 --covered 100 (the tasks that the budget pays for) --workers 0 (0 for regular mode)
  * --tenants 0 (how many tenants the tasks are spread over) --json (print only the result)
  */
-import { closeIdleRedisClients } from '../src/redis/client';
+import { closeIdleRedisClients } from '../src/base/redis/client';
 import { n8nVersion } from '../test/support/process/programs';
 import { runMain } from '../test/support/process/runMain';
 import { answered, Flow, readTask, startStage } from '../test/support/workflows/shapes';

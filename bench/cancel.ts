@@ -6,8 +6,8 @@
  * queue) --json (print only the result)
  */
 import { brokerSchema, dispatch, withPublisher } from '../src';
-import { closeIdlePublishers } from '../src/rabbitmq/publisher';
-import { closeIdleRedisClients, withRedisOf } from '../src/redis/client';
+import { closeIdlePublishers } from '../src/base/rabbitmq/publisher';
+import { closeIdleRedisClients, withRedisOf } from '../src/base/redis/client';
 import { runCli } from '../test/support/clients/cli';
 import { n8nVersion } from '../test/support/process/programs';
 import { runMain } from '../test/support/process/runMain';

@@ -14,7 +14,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { BrokerSettings } from '../src/domain/settings';
+import type { BrokerSettings } from '../src/base/domain/settings';
 import { dispatchAll } from '../test/support/engine/dispatchAll';
 import { startForked } from '../test/support/process/forked';
 import { startOwning } from '../test/support/process/owned';

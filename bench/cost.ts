@@ -22,7 +22,7 @@
  * - `--reuse 0`: disable Reuse Responses
  * - `--json`: print only the result
  */
-import { closeIdlePublishers } from '../src/rabbitmq/publisher';
+import { closeIdlePublishers } from '../src/base/rabbitmq/publisher';
 import { n8nVersion } from '../test/support/process/programs';
 import { runMain } from '../test/support/process/runMain';
 import { limited } from './cost/limited';

@@ -37,8 +37,8 @@ import { randomInt } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
 
-import { RateLimits } from '../src/rateLimiter/rateLimits';
-import { RedisClient } from '../src/redis/client';
+import { RateLimits } from '../src/llm/rateLimiter/rateLimits';
+import { RedisClient } from '../src/base/redis/client';
 import { drawScenario, llmScenarios } from '../test/support/llm/llmScenarios';
 import { startOwning, type Resources } from '../test/support/process/owned';
 import { seededChance } from '../test/support/llm/provider/chance';

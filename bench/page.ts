@@ -17,13 +17,13 @@ import { randomUUID } from 'node:crypto';
 
 import { Redis } from 'ioredis';
 
-import { chunksOf } from '../src/core/chunks';
-import { browse, type BrowseOptions } from '../src/deadLetters/browse';
+import { chunksOf } from '../src/base/core/chunks';
+import { browse, type BrowseOptions } from '../src/engine/deadLetters/browse';
 import { discard } from '../src';
-import { replay } from '../src/deadLetters/replay';
-import { readQueueSnapshots } from '../src/rabbitmq/brokerState';
-import { withPublisher } from '../src/rabbitmq/publisher';
-import { withRedisOf } from '../src/redis/client';
+import { replay } from '../src/engine/deadLetters/replay';
+import { readQueueSnapshots } from '../src/base/rabbitmq/brokerState';
+import { withPublisher } from '../src/base/rabbitmq/publisher';
+import { withRedisOf } from '../src/base/redis/client';
 import { peakMemory } from '../test/support/process/childProcess';
 import { runLargeSwarm } from '../test/support/engine/largeSwarm';
 import { median } from '../test/support/time/median';

@@ -16,7 +16,7 @@
  * Arguments: --messages 10000 --backlog 100000 --run 500 (ms per run) --rounds 3 --only <name> --json (print only the
  * result)
  */
-import { DEFAULT_SPILL_LANES } from '../src/domain/settings';
+import { DEFAULT_SPILL_LANES } from '../src/base/domain/settings';
 import { median } from '../test/support/time/median';
 import { connectPlainBroker } from '../test/support/clients/plainRabbitmq';
 import { startRabbitMq } from '../test/support/servers/rabbitMq';

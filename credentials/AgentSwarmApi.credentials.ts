@@ -1,7 +1,7 @@
 import type { Icon, ICredentialType, INodeProperties } from 'n8n-workflow';
 
-import { restoreTriggersAsLeader } from '../nodes/activation/newLeader';
-import { followTasks } from '../nodes/metering/everyExecution';
+import { restoreTriggersAsLeader } from '../nodes/lib/activation/newLeader';
+import { followTasks } from '../nodes/lib/metering/everyExecution';
 import { field } from './fields';
 import { manualPage } from './manual';
 import { RABBITMQ_PART, REDIS_PART } from './parts';
@@ -29,7 +29,7 @@ const ADVANCED = [
 const fields = [...RABBITMQ_PART.properties(), ...REDIS_PART.properties()];
 
 /**
- * The credential from node version 3 on, read by `nodes/shared/credentials.ts`. Every n8n process loads this folder at
+ * The credential from node version 3 on, read by `nodes/lib/forms/credentials.ts`. Every n8n process loads this folder at
  * startup, so the folder must not import the engine (`src`). A test checks that the defaults here match the engine's.
  */
 export class AgentSwarmApi implements ICredentialType {

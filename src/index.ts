@@ -2,35 +2,8 @@
  * The package's public API, frozen at release 1.2.0. Do not add to it: every name here, with its signature, is promised
  * forever (see `test/repository/promisedNames.json`). Nodes import `internal.ts` instead.
  *
- * To change a function or a class that is listed here, keep its released signature in `compat/api.ts`.
+ * To change a function or a class that is listed here, keep its released signature in `compat.ts`.
  */
-export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
-export {
-  beginCall,
-  cancelByName,
-  cancelQueried,
-  cancelTask,
-  discard,
-  dispatch,
-  fanOut,
-  fanOutAndContinue,
-  getTask,
-  itemOfJson,
-  pauseAndConfirm,
-  peekDelivery,
-  peekTestItem,
-  queryTask,
-  replay,
-  resolveTask,
-  retryKeyOf,
-  stopTask,
-  Sweeper,
-  testItemOfJson,
-  unknownTask,
-  watchForStop,
-} from './compat/api';
-export { Consumer, registerTrigger } from './consumer/consumer';
-export { previewJson, previewMessage } from './consumer/testDelivery';
 export {
   formatError,
   isAgentSwarmError,
@@ -38,20 +11,20 @@ export {
   RejectedError,
   UnavailableError,
   ValidationError,
-} from './core/errors';
-export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './core/json';
-export { mask } from './core/mask';
+} from './base/core/errors';
+export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './base/core/json';
+export { mask } from './base/core/mask';
 export {
   REPORT_WAIT_MS,
   retryWhileUnavailable,
   sleep,
   withTimeout,
-} from './core/retryWhileUnavailable';
-export { watchForShutdown } from './core/shutdown';
-export { shorten, truncate } from './core/text';
-export { currentTime } from './core/time';
-export { readSettings } from './core/validation';
-export { readTime } from './core/values/dates';
+} from './base/core/retryWhileUnavailable';
+export { watchForShutdown } from './base/core/shutdown';
+export { shorten, truncate } from './base/core/text';
+export { currentTime } from './base/core/time';
+export { readSettings } from './base/core/validation';
+export { readTime } from './base/core/values/dates';
 export {
   asNumber,
   durationReader,
@@ -60,7 +33,7 @@ export {
   readKibibytes,
   readNumber,
   readPercentage,
-} from './core/values/numbers';
+} from './base/core/values/numbers';
 export {
   cleanText,
   flagIn,
@@ -69,71 +42,7 @@ export {
   readFlag,
   splitList,
   textIn,
-} from './core/values/text';
-export {
-  type Budget,
-  type BudgetReservation,
-  type BudgetResult,
-  releaseBudgets,
-  type ReservationRequest,
-  type ReservationWait,
-  reserveBudgets,
-  waitForBudgets,
-} from './costs/budgets';
-export { type CostPeriod, readDay } from './costs/dateRange';
-export { formatDollars, formatNames } from './costs/format';
-export { bookAbandonedRequests } from './costs/inFlight';
-export { dayIn, isTimeZone, UTC } from './costs/periods';
-export { endpointNamed, withoutModelsPrefix } from './costs/priceList';
-export { isPriceListOld, oldPriceListWarning } from './costs/priceListAge';
-export {
-  costAt,
-  listedCost,
-  type OwnPrices,
-  type PricedModel,
-  type PricedTokens,
-} from './costs/prices';
-export {
-  loadPricing,
-  type Price,
-  type Pricing,
-  type PricingOptions,
-  type Quote,
-} from './costs/pricing';
-export { readBilledOptions } from './costs/providerRequest';
-export {
-  LITELLM_COST_HEADER,
-  readCharges,
-  readReportedTokens,
-  ResponseUsage,
-  type UsageSources,
-} from './costs/providerUsage';
-export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
-export { dayOf, type PaidCall, recordCosts, withoutGrants } from './costs/recordCosts';
-export { readCosts } from './costs/report';
-export {
-  type CallNames,
-  forgetAnswers,
-  forgetSimilarPrompts,
-  readAnswer,
-  storeAnswer,
-} from './costs/responseCache';
-export { expectUnmetered, recordUnmetered } from './costs/unmetered';
-export { logAct } from './actions/auditLog';
-export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
-export { readOriginal } from './deadLetters/copy';
-export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
-export { discardMessages } from './deadLetters/discard';
-export type { ReplayOptions } from './deadLetters/replay';
-export type { DispatchResult } from './dispatch/dispatch';
-export {
-  type DispatchRequest,
-  isValidIntent,
-  isValidRef,
-  MAX_ROUNDS,
-  type Origin,
-} from './dispatch/request';
-export { reviewSchema } from './domain/dataSchema';
+} from './base/core/values/text';
 export type {
   ConsumerEvents,
   EmitEvent,
@@ -141,9 +50,8 @@ export type {
   LaneShortage,
   LeftQueue,
   UnmatchedPath,
-} from './domain/events';
-export { classifyError } from './domain/failures';
-export { type GroupOptions, groupSchema } from './domain/groups';
+} from './base/domain/events';
+export { type GroupOptions, groupSchema } from './base/domain/groups';
 export type {
   DeliveryItem,
   MessageInfo,
@@ -151,18 +59,10 @@ export type {
   RunHost,
   SavedEnd,
   WaitingExecution,
-} from './domain/host';
-export type {
-  BilledOptions,
-  CallUsage,
-  HostedTool,
-  Modality,
-  ModalityTokens,
-  ModelRequest,
-} from './domain/llmRequest';
-export { readTraceparent } from './domain/message';
-export { checkPath, parsePath } from './domain/messagePath';
-export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
+} from './base/domain/host';
+export { readTraceparent } from './base/domain/message';
+export { checkPath, parsePath } from './base/domain/messagePath';
+export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './base/domain/names';
 export {
   errorTypeOf,
   type ExecutionEnd,
@@ -171,7 +71,7 @@ export {
   type RunResult,
   type TaskOutcome,
   type TaskOutcomeKind,
-} from './domain/outcome';
+} from './base/domain/outcome';
 export {
   type Amount,
   type Ask,
@@ -194,11 +94,11 @@ export {
   type Usage,
   type UsageOptions,
   usageSchema,
-} from './domain/rateLimits';
-export { withCounts } from './domain/reference';
-export { readRefusal, type Refusal } from './domain/refusal';
-export type { ProviderLimits } from './domain/reportedLimits';
-export type { TaskOutput } from './domain/result';
+} from './base/domain/rateLimits';
+export { withCounts } from './base/domain/reference';
+export { readRefusal, type Refusal } from './base/domain/refusal';
+export type { ProviderLimits } from './base/domain/reportedLimits';
+export type { TaskOutput } from './base/domain/result';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -214,7 +114,7 @@ export {
   type RedisSettings,
   triggerSchema,
   type TriggerSettings,
-} from './domain/settings';
+} from './base/domain/settings';
 export type {
   AcquireLeaseResult,
   Attempt,
@@ -242,29 +142,79 @@ export type {
   Unreadable,
   WithoutRun,
   WorkflowName,
-} from './domain/task';
-export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './domain/usage';
-export { awaitGroup } from './groups/awaitGroup';
-export type { ChildRequest } from './groups/children';
-export { takeGroup } from './groups/continuation';
-export type { Continuation, FanOutWork } from './groups/fanOut';
-export { FullWorker } from './groups/fullWorkers';
-export { type ChildReport, getChildren, getGroup } from './groups/get';
-export { handOff, type HandOffWork } from './groups/handOff';
-export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
-export { parseJson } from './messages/body';
-export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
-export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './metering/apiRequests';
+} from './base/domain/task';
+export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './base/domain/usage';
+export { classifyError } from './base/failures/classify';
+export { reviewSchema } from './base/jsonSchema/dataSchema';
+export { parseJson } from './base/messages/body';
 export {
-  factsOfBody,
-  factsOfStored,
-  parseResponseBody,
-  type ReportedUsage,
-  restoredBody,
-  storedBody,
-  usageOfBody,
-} from './metering/apiResponses';
-export type { CurrentAttempt } from './metering/attemptValues';
+  claimsOfResult,
+  claimsWithin,
+  mayJoin,
+  passedOn,
+  type PassOn,
+} from './base/messages/grants';
+export { checkBroker, checkManagement } from './base/rabbitmq/check';
+export { ManagementApi, readManagementUrl } from './base/rabbitmq/managementApi';
+export { publisherOf, withPublisher } from './base/rabbitmq/publisher';
+export { checkRedis } from './base/redis/check';
+export { withRedis, type WithRedis } from './base/redis/client';
+export { checkToken, readToken } from './base/redis/deliveryToken';
+export { parseQueueId } from './base/redis/keys';
+export { type ChatCall, ChatSpan } from './base/telemetry/chatSpan';
+export { startExecutionSpan } from './base/telemetry/executionSpan';
+export {
+  beginCall,
+  cancelByName,
+  cancelQueried,
+  cancelTask,
+  discard,
+  dispatch,
+  fanOut,
+  fanOutAndContinue,
+  getTask,
+  itemOfJson,
+  pauseAndConfirm,
+  peekDelivery,
+  peekTestItem,
+  queryTask,
+  replay,
+  resolveTask,
+  retryKeyOf,
+  stopTask,
+  Sweeper,
+  testItemOfJson,
+  unknownTask,
+  watchForStop,
+} from './compat';
+export { type CallbackSettings, readCallbackSettings } from './engine/callbacks/urls';
+export { Consumer, registerTrigger } from './engine/consumer/consumer';
+export {
+  browse,
+  browseWhole,
+  type DeadLetterFilter,
+  getDeadLetter,
+} from './engine/deadLetters/browse';
+export { readOriginal } from './engine/deadLetters/copy';
+export type { DeadLetter, DeadLetterQueue } from './engine/deadLetters/deadLetter';
+export { discardMessages } from './engine/deadLetters/discard';
+export type { ReplayOptions } from './engine/deadLetters/replay';
+export type { DispatchResult } from './engine/dispatch/dispatch';
+export {
+  type DispatchRequest,
+  isValidIntent,
+  isValidRef,
+  MAX_ROUNDS,
+  type Origin,
+} from './engine/dispatch/request';
+export { awaitGroup } from './engine/groups/awaitGroup';
+export type { ChildRequest } from './engine/groups/children';
+export { takeGroup } from './engine/groups/continuation';
+export type { Continuation, FanOutWork } from './engine/groups/fanOut';
+export { FullWorker } from './engine/groups/fullWorkers';
+export { type ChildReport, getChildren, getGroup } from './engine/groups/get';
+export { handOff, type HandOffWork } from './engine/groups/handOff';
+export { checkWakeUp, type HostTimer, planWakeUp } from './engine/groups/suspension';
 export {
   BUDGET_FIELDS,
   BUDGET_LABELS,
@@ -273,35 +223,18 @@ export {
   type BudgetSettings,
   labelIn,
   misconfigured,
-} from './metering/budgetRules';
+} from './engine/metering/budgetRules';
 export {
   type Ending,
   type FailedAttempt,
   MeteredRequest,
   type MeterOptions,
   RateLimitRefusal,
-} from './metering/meteredRequest';
-export { ParsedResponses } from './metering/parsedResponses';
-export { type PromptMessage, textOfContent } from './metering/promptMessages';
-export { type PaidApi, recognizeApi } from './metering/providerApis';
-export { isProviderCredential, isProviderHost } from './metering/providerHosts';
-export type { CostReport } from './metering/reportedCosts';
-export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';
-export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
-export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
-export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
-export {
-  MISSING_INTERNALS_RENEWAL_MS,
-  type MissingInternal,
-  recordMissingInternals,
-} from './monitoring/missingInternals';
-export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
-export {
-  ALERT_TYPES_OF_1_2 as ALERT_TYPES,
-  type MonitorEvent,
-  monitorSchema,
-  type MonitorSettings,
-} from './monitoring/settings';
+} from './engine/metering/meteredRequest';
+export { ParsedResponses } from './engine/metering/parsedResponses';
+export type { CostReport } from './engine/metering/reportedCosts';
+export { type Booking, reportRefusal, RequestCosts } from './engine/metering/requestCosts';
+export { beginTaskRequest, type OpenTaskRequest } from './engine/metering/taskRequests';
 export {
   checkPayloadSize,
   deletePayload,
@@ -315,43 +248,121 @@ export {
   type StoredPayload,
   storePayload,
   type writePayload,
-} from './payloads/payloads';
-export { resumeQueue } from './queues/controls';
+} from './engine/payloads/payloads';
+export { previewJson, previewMessage } from './engine/preview/preview';
+export { resumeQueue } from './engine/queues/controls';
 export {
   consumedQueues,
   howToMove,
   isConsumed,
   listDeadLettersCommand,
   queueIdOfQueue,
-} from './queues/queues';
-export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
-export { SHORTAGE_REMEDIES } from './queues/spillLanes';
+} from './engine/queues/queues';
+export { describeSharing, otherWorkflows } from './engine/queues/queueWorkflows';
+export { SHORTAGE_REMEDIES } from './engine/queues/spillLanes';
 export {
   describeStartFailure,
   missingQueueExplainer,
   recordStartFailure,
   type StartFailure,
   startFailureOf,
-} from './queues/startFailures';
-export { checkBroker, checkManagement } from './rabbitmq/check';
-export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
-export { publisherOf, withPublisher } from './rabbitmq/publisher';
+} from './engine/queues/startFailures';
+export type { CanceledByName } from './engine/tasks/cancel/cancelByName';
+export { cancelGroup } from './engine/tasks/cancel/cancelSwarm';
+export { watchForStoppedExecution } from './engine/tasks/cancel/stoppedParents';
+export { beginInPlaceWait } from './engine/tasks/execution/inPlaceWait';
+export {
+  extendLease,
+  type FollowedExecution,
+  followExecution,
+  MAX_LEASE_MS,
+} from './engine/tasks/execution/runningExecution';
+export {
+  isReleased,
+  reportRetryNow,
+  RETRY_VERDICTS,
+  retryNow,
+  retryQueueNow,
+  type RetryVerdict,
+} from './engine/tasks/lifecycle/retryNow';
+export { KnownTasks } from './engine/tasks/lookup/knownTasks';
+export { ANY_NAME, type NameKind } from './engine/tasks/lookup/locate';
+export { type SentTask, SentTasks } from './engine/tasks/lookup/sentTasks';
+export {
+  type NodeOutcome,
+  reportExecutionEnd,
+  reportExecutionEndWithRetry,
+  reportOutcomeWithRetry,
+} from './engine/tasks/outcomes/reportOutcome';
+export { fittingResult } from './engine/tasks/outcomes/resultSchema';
+export {
+  createdBy,
+  type CreatedItem,
+  creatorOf,
+  rememberCreated,
+} from './engine/tasks/records/created';
+export { readPercent, reportProgress } from './engine/tasks/records/taskProgress';
+export { type CostPeriod, readDay } from './llm/costReports/dateRange';
+export { formatDollars, formatNames } from './llm/costReports/format';
+export { type RangeReport, readCostRange, warningsAbout } from './llm/costReports/rangeReport';
+export { readCosts } from './llm/costReports/report';
+export { endpointNamed, withoutModelsPrefix } from './llm/prices/priceList';
+export { isPriceListOld, oldPriceListWarning } from './llm/prices/priceListAge';
+export {
+  loadPricing,
+  type Price,
+  type Pricing,
+  type PricingOptions,
+  type Quote,
+} from './llm/prices/pricing';
+export {
+  costAt,
+  listedCost,
+  type OwnPrices,
+  type PricedModel,
+  type PricedTokens,
+} from './llm/prices/tariffs';
+export {
+  flatOptionsOf,
+  isStateless,
+  messagesOfBody,
+  settingsOfBody,
+} from './llm/providers/apiRequests';
+export type {
+  BilledOptions,
+  CallUsage,
+  HostedTool,
+  Modality,
+  ModalityTokens,
+  ModelRequest,
+} from './llm/providers/llmRequest';
+export { type PromptMessage, textOfContent } from './llm/providers/promptMessages';
+export { type PaidApi, recognizeApi } from './llm/providers/providerApis';
+export { isProviderCredential, isProviderHost } from './llm/providers/providerHosts';
+export { readBilledOptions } from './llm/providers/providerRequest';
+export {
+  LITELLM_COST_HEADER,
+  readCharges,
+  readReportedTokens,
+  ResponseUsage,
+  type UsageSources,
+} from './llm/providers/providerUsage';
 export {
   outputOnArrival,
   readProviderLimits,
   waitInFields,
   waitInHeaders,
   waitInText,
-} from './rateLimiter/providerHeaders';
-export type { BlockReason } from './rateLimiter/rateLimits';
-export { reportUsage, type Used, type UsedResult } from './rateLimiter/reportUsage';
+} from './llm/rateLimiter/providerHeaders';
+export type { BlockReason } from './llm/rateLimiter/rateLimits';
+export { reportUsage, type Used, type UsedResult } from './llm/rateLimiter/reportUsage';
 export {
   readReservation,
   type Reservation,
   type reservationIdOf,
   type reservationOf,
   writeReservation,
-} from './rateLimiter/reservation';
+} from './llm/rateLimiter/reservation';
 export {
   type CallOptions,
   type CallResult,
@@ -364,40 +375,54 @@ export {
   type WaitForReservationOptions,
   type WaitForReservationResult,
   type Waits,
-} from './rateLimiter/waitForCapacity';
-export { checkRedis } from './redis/check';
-export { withRedis, type WithRedis } from './redis/client';
-export { parseQueueId } from './redis/keys';
-export { cancelGroup } from './tasks/cancelSwarm';
-export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
-export type { CanceledByName } from './tasks/cancellations/cancelByName';
-export { beginInPlaceWait } from './tasks/inPlaceWait';
-export { KnownTasks } from './tasks/knownTasks';
-export { ANY_NAME, type NameKind } from './tasks/locate';
+} from './llm/rateLimiter/waitForCapacity';
 export {
-  type NodeOutcome,
-  reportExecutionEnd,
-  reportExecutionEndWithRetry,
-  reportOutcomeWithRetry,
-} from './tasks/reportOutcome';
-export { fittingResult } from './tasks/result';
+  factsOfBody,
+  factsOfStored,
+  parseResponseBody,
+  type ReportedUsage,
+  restoredBody,
+  storedBody,
+  usageOfBody,
+} from './llm/responseCache/apiResponses';
+export type { CurrentAttempt } from './llm/responseCache/attemptValues';
 export {
-  isReleased,
-  reportRetryNow,
-  RETRY_VERDICTS,
-  retryNow,
-  retryQueueNow,
-  type RetryVerdict,
-} from './tasks/retryNow';
+  type NamedRequest,
+  nameRequest,
+  type RequestContent,
+} from './llm/responseCache/requestNames';
 export {
-  extendLease,
-  type FollowedExecution,
-  followExecution,
-  MAX_LEASE_MS,
-} from './tasks/runningExecution';
-export { type SentTask, SentTasks } from './tasks/sentTasks';
-export { watchForStoppedExecution } from './tasks/stoppedExecutions';
-export { readPercent, reportProgress } from './tasks/taskProgress';
-export { checkToken, readToken } from './tasks/token';
-export { type ChatCall, ChatSpan } from './telemetry/chatSpan';
-export { startExecutionSpan } from './telemetry/executionSpan';
+  type CallNames,
+  forgetAnswers,
+  forgetSimilarPrompts,
+  readAnswer,
+  storeAnswer,
+} from './llm/responseCache/store';
+export type { PlainResponse, ResponseFacts } from './llm/responseCache/storedResponses';
+export {
+  type Budget,
+  type BudgetReservation,
+  type BudgetResult,
+  releaseBudgets,
+  type ReservationRequest,
+  type ReservationWait,
+  reserveBudgets,
+  waitForBudgets,
+} from './llm/spending/budgets';
+export { bookAbandonedRequests } from './llm/spending/inFlight';
+export { dayIn, isTimeZone, UTC } from './llm/spending/periods';
+export { dayOf, type PaidCall, recordCosts, withoutGrants } from './llm/spending/recordCosts';
+export { expectUnmetered, recordUnmetered } from './llm/spending/unmetered';
+export { logAct } from './operations/actions/auditLog';
+export {
+  MISSING_INTERNALS_RENEWAL_MS,
+  type MissingInternal,
+  recordMissingInternals,
+} from './operations/monitoring/missingInternals';
+export { checkAlertsNow, Monitor, type OutageState } from './operations/monitoring/monitor';
+export {
+  ALERT_TYPES_OF_1_2 as ALERT_TYPES,
+  type MonitorEvent,
+  monitorSchema,
+  type MonitorSettings,
+} from './operations/monitoring/settings';

@@ -3,25 +3,8 @@
  *
  * This is not a public API: any name here can change or disappear in any release.
  */
-export { cancelOneTask, outlastTimestamps, type Stop } from './actions/cancel';
-export { cancelAllAs } from './actions/cancelAll';
-export {
-  type DeadLetterTarget,
-  discardDeadLetters,
-  replayDeadLetters,
-} from './actions/deadLetters';
-export { Operator } from './actions/operator';
-export { pauseQueueAs, resumeQueueAs, retryQueueAs } from './actions/queues';
-export { controlRateLimit } from './actions/rateLimits';
-export { cancelGroupAs } from './actions/swarms';
-export { retryTasks } from './actions/tasks';
-export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
-export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
-export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
-export { Consumer, registerTrigger } from './consumer/consumer';
-export { previewJson, previewMessage, previewSamples } from './consumer/testDelivery';
-export { Alarm } from './core/alarm';
-export { checkDepth, withinStack } from './core/depth';
+export { Alarm } from './base/core/alarm';
+export { checkDepth, withinStack } from './base/core/depth';
 export {
   formatError,
   isAgentSwarmError,
@@ -29,24 +12,24 @@ export {
   RejectedError,
   UnavailableError,
   ValidationError,
-} from './core/errors';
-export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './core/fields';
-export { figure } from './core/format';
-export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './core/json';
-export { getOrInsert, memoize, perObject } from './core/maps';
-export { mask } from './core/mask';
+} from './base/core/errors';
+export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './base/core/fields';
+export { figure } from './base/core/format';
+export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './base/core/json';
+export { getOrInsert, memoize, perObject } from './base/core/maps';
+export { mask } from './base/core/mask';
 export {
   REPORT_WAIT_MS,
   retryWhileUnavailable,
   sleep,
   withTimeout,
-} from './core/retryWhileUnavailable';
-export { watchForShutdown } from './core/shutdown';
-export { Sweeper } from './core/sweeper';
-export { shorten, truncate } from './core/text';
-export { currentTime } from './core/time';
-export { readSettings } from './core/validation';
-export { readTime } from './core/values/dates';
+} from './base/core/retryWhileUnavailable';
+export { watchForShutdown } from './base/core/shutdown';
+export { Sweeper } from './base/core/sweeper';
+export { shorten, truncate } from './base/core/text';
+export { currentTime } from './base/core/time';
+export { readSettings } from './base/core/validation';
+export { readTime } from './base/core/values/dates';
 export {
   asNumber,
   durationReader,
@@ -55,7 +38,8 @@ export {
   readKibibytes,
   readNumber,
   readPercentage,
-} from './core/values/numbers';
+} from './base/core/values/numbers';
+export { readServerUrl } from './base/core/values/serverUrls';
 export {
   cleanText,
   flagIn,
@@ -64,62 +48,22 @@ export {
   readFlag,
   splitList,
   textIn,
-} from './core/values/text';
-export { readServerUrl } from './core/values/serverUrls';
-export { urlIn } from './core/values/urls';
-export type { CostPeriod } from './costs/dateRange';
-export { formatCost, formatDollars, formatNames } from './costs/format';
-export { bookAbandonedRequests } from './costs/inFlight';
-export { dayIn, isTimeZone, UTC } from './costs/periods';
-export { endpointNamed, withoutModelsPrefix } from './costs/priceList';
-export type { OwnPrices } from './costs/prices';
-export { readBilledOptions } from './costs/providerRequest';
-export {
-  LITELLM_COST_HEADER,
-  readCharges,
-  readReportedTokens,
-  ResponseUsage,
-} from './costs/providerUsage';
-export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
-export { type Amounts, type PaidCall, withoutGrants } from './costs/recordCosts';
-export { type CallNames, forgetAnswers } from './costs/responseCache';
-export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
-export { expectUnmetered, recordUnmetered } from './costs/unmetered';
-export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
-export { readOriginal } from './deadLetters/copy';
-export type { DeadLetter } from './deadLetters/deadLetter';
-export type { ReplayOptions } from './deadLetters/replay';
-export { deadLettersOf, describeLeftAlone, type LeftAlone } from './deadLetters/sources';
-export { describeSuperseded } from './deadLetters/superseded';
-export { dispatch, type DispatchResult } from './dispatch/dispatch';
-export { executionName, numberOccurrence } from './dispatch/occurrences';
-export {
-  type DispatchRequest,
-  isValidIntent,
-  isValidRef,
-  MAX_ROUNDS,
-  type Origin,
-} from './dispatch/request';
-export { reviewSchema } from './domain/dataSchema';
-export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './domain/events';
-export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './domain/failures';
-export { type ClosedBy, groupSchema } from './domain/groups';
-export type { DeliveryItem, Readiness, RunHost, SavedEnd, WaitingExecution } from './domain/host';
-export type { CallUsage, ModelRequest } from './domain/llmRequest';
-export { readTraceparent } from './domain/message';
-export { checkPath, parsePath } from './domain/messagePath';
-export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
-export type { ExecutionEnd, FailedOutput, RunEnd, RunError } from './domain/outcome';
-export {
-  COMPATIBLE,
-  compatibleNameAt,
-  isMeteredNode,
-  nameOfRequest,
-  providerNamed,
-  providerOfCredential,
-  providerOfLangChainType,
-  providerOfNode,
-} from './domain/providers/lookup';
+} from './base/core/values/text';
+export { urlIn } from './base/core/values/urls';
+export { adviceOf } from './base/domain/advice';
+export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './base/domain/events';
+export { type ClosedBy, groupSchema } from './base/domain/groups';
+export type {
+  DeliveryItem,
+  Readiness,
+  RunHost,
+  SavedEnd,
+  WaitingExecution,
+} from './base/domain/host';
+export { readTraceparent } from './base/domain/message';
+export { checkPath, parsePath } from './base/domain/messagePath';
+export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './base/domain/names';
+export type { ExecutionEnd, FailedOutput, RunEnd, RunError } from './base/domain/outcome';
 export {
   askSchema,
   type Constraint,
@@ -127,11 +71,11 @@ export {
   rateLimitSchema,
   type RateLimitState,
   usageSchema,
-} from './domain/rateLimits';
-export { withCounts } from './domain/reference';
-export { readRefusal } from './domain/refusal';
-export type { ProviderLimits } from './domain/reportedLimits';
-export type { TaskOutput } from './domain/result';
+} from './base/domain/rateLimits';
+export { withCounts } from './base/domain/reference';
+export { readRefusal } from './base/domain/refusal';
+export type { ProviderLimits } from './base/domain/reportedLimits';
+export type { TaskOutput } from './base/domain/result';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -144,45 +88,82 @@ export {
   type RedisSettings,
   triggerSchema,
   type TriggerSettings,
-} from './domain/settings';
+} from './base/domain/settings';
 export {
   type DeliveryToken,
   type KeyScope,
   type LiveToken,
   type TaskName,
   type TaskTenant,
-} from './domain/task';
+} from './base/domain/task';
+export { titleOf } from './base/domain/taskTitle';
+export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
+export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './base/failures/classify';
 export {
   describeStart,
   type FailedNode,
   type PreviousRun,
   type RunIdentity,
-} from './domain/startingPoint';
-export { titleOf } from './domain/taskTitle';
-export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
-export { awaitGroup } from './groups/awaitGroup';
-export type { ChildRequest } from './groups/children';
-export { takeGroup } from './groups/continuation';
-export { checkFanOut, fanOut, type FanOutWork, groupIdIn } from './groups/fanOut';
-export { FullWorker } from './groups/fullWorkers';
-export { type ChildReport, getChildren, getGroup } from './groups/get';
-export { handOff, type HandOffWork } from './groups/handOff';
-export { tenantMark } from './groups/parent';
-export { readSentData } from './groups/sentData';
-export type { Holder } from './groups/slotDeadlock';
-export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
-export { RENEW_WAITER_MS, type SlotRequest, Waiters } from './groups/waiters';
-export { parseJson } from './messages/body';
-export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
-export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './metering/apiRequests';
+} from './base/failures/startingPoint';
+export { reviewSchema } from './base/jsonSchema/dataSchema';
+export { parseJson } from './base/messages/body';
 export {
-  factsOfBody,
-  factsOfStored,
-  parseResponseBody,
-  restoredBody,
-  storedBody,
-  usageOfBody,
-} from './metering/apiResponses';
+  claimsOfResult,
+  claimsWithin,
+  mayJoin,
+  passedOn,
+  type PassOn,
+} from './base/messages/grants';
+export { checkBroker, checkManagement } from './base/rabbitmq/check';
+export { missingQueueOf } from './base/rabbitmq/errors';
+export { ManagementApi, readManagementUrl } from './base/rabbitmq/managementApi';
+export { publisherOf, withPublisher } from './base/rabbitmq/publisher';
+export { checkRedis } from './base/redis/check';
+export {
+  type RedisClient,
+  withRedis,
+  type WithRedis,
+  withRedisIfFast,
+  withRedisOf,
+} from './base/redis/client';
+export { checkToken, readToken } from './base/redis/deliveryToken';
+export { readGroupRecord } from './base/redis/groupRecord';
+export { parseQueueId } from './base/redis/keys';
+export { startExecutionSpan } from './base/telemetry/executionSpan';
+export { type CallbackSettings, readCallbackSettings } from './engine/callbacks/urls';
+export { Consumer, registerTrigger } from './engine/consumer/consumer';
+export {
+  browse,
+  browseWhole,
+  type DeadLetterFilter,
+  getDeadLetter,
+} from './engine/deadLetters/browse';
+export { readOriginal } from './engine/deadLetters/copy';
+export type { DeadLetter } from './engine/deadLetters/deadLetter';
+export type { ReplayOptions } from './engine/deadLetters/replay';
+export { deadLettersOf, describeLeftAlone, type LeftAlone } from './engine/deadLetters/sources';
+export { describeSuperseded } from './engine/deadLetters/superseded';
+export { dispatch, type DispatchResult } from './engine/dispatch/dispatch';
+export { executionName, numberOccurrence } from './engine/dispatch/occurrences';
+export {
+  type DispatchRequest,
+  isValidIntent,
+  isValidRef,
+  MAX_ROUNDS,
+  type Origin,
+} from './engine/dispatch/request';
+export { awaitGroup } from './engine/groups/awaitGroup';
+export type { ChildRequest } from './engine/groups/children';
+export { takeGroup } from './engine/groups/continuation';
+export { checkFanOut, fanOut, type FanOutWork, groupIdIn } from './engine/groups/fanOut';
+export { FullWorker } from './engine/groups/fullWorkers';
+export { type ChildReport, getChildren, getGroup } from './engine/groups/get';
+export { handOff, type HandOffWork } from './engine/groups/handOff';
+export { tenantMark } from './engine/groups/parent';
+export { readSentData } from './engine/groups/sentData';
+export type { Holder } from './engine/groups/slotDeadlock';
+export { checkWakeUp, type HostTimer, planWakeUp } from './engine/groups/suspension';
+export { RENEW_WAITER_MS, type SlotRequest, Waiters } from './engine/groups/waiters';
 export {
   BUDGET_EXHAUSTED,
   BUDGET_FIELDS,
@@ -192,46 +173,19 @@ export {
   type BudgetSettings,
   labelIn,
   misconfigured,
-} from './metering/budgetRules';
+} from './engine/metering/budgetRules';
 export {
   type Ending,
   type FailedAttempt,
   MeteredRequest,
   type MeterOptions,
   RateLimitRefusal,
-} from './metering/meteredRequest';
-export { failureInBody, FoldedResponse } from './metering/foldedResponse';
-export { ParsedResponses } from './metering/parsedResponses';
-export { type PromptMessage, textOfContent } from './metering/promptMessages';
-export { isLlmRequest, type PaidApi, recognizeApi } from './metering/providerApis';
-export { isProviderCredential, isProviderHost } from './metering/providerHosts';
-export type { CostReport } from './metering/reportedCosts';
-export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';
-export {
-  continueNumbering,
-  type NamedRequest,
-  nameRequest,
-  type RequestContent,
-} from './metering/requestNames';
-export { SavedTurns, type Turn } from './metering/savedTurns';
-export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
-export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
-export { describeAssumedPrice } from './metering/unpricedModels';
-export {
-  MISSING_INTERNALS_RENEWAL_MS,
-  type MissingInternal,
-  recordMissingInternals,
-} from './monitoring/missingInternals';
-export { adviceOf } from './domain/advice';
-export { needsBroker } from './monitoring/alertRules';
-export { checkAlertsNow, Monitor, type OutageState, type Servers } from './monitoring/monitor';
-export { ALERT_TYPES, PROBLEMS } from './monitoring/problems/catalog';
-export {
-  ALERT_TYPES_OF_1_2,
-  type MonitorEvent,
-  monitorSchema,
-  type MonitorSettings,
-} from './monitoring/settings';
+} from './engine/metering/meteredRequest';
+export { ParsedResponses } from './engine/metering/parsedResponses';
+export type { CostReport } from './engine/metering/reportedCosts';
+export { type Booking, reportRefusal, RequestCosts } from './engine/metering/requestCosts';
+export { beginTaskRequest, type OpenTaskRequest } from './engine/metering/taskRequests';
+export { describeAssumedPrice } from './engine/metering/unpricedModels';
 export {
   checkPayloadSize,
   deletePayload,
@@ -239,62 +193,57 @@ export {
   loadPayload,
   type Payload,
   storePayload,
-} from './payloads/payloads';
+} from './engine/payloads/payloads';
+export { previewJson, previewMessage, previewSamples } from './engine/preview/preview';
+export {
+  readSamples,
+  SAMPLED_REQUESTS,
+  sampleMessages,
+  type Samples,
+  type SampleScope,
+  type SampleSender,
+  storeSamples,
+} from './engine/preview/samples';
 export {
   consumedQueues,
   howToMove,
   isConsumed,
   listDeadLettersCommand,
   queueIdOfQueue,
-} from './queues/queues';
-export { describeSharing, otherWorkflows, workflowsConsuming } from './queues/queueWorkflows';
-export { SHORTAGE_REMEDIES } from './queues/spillLanes';
+} from './engine/queues/queues';
+export {
+  describeSharing,
+  otherWorkflows,
+  workflowsConsuming,
+} from './engine/queues/queueWorkflows';
+export { SHORTAGE_REMEDIES } from './engine/queues/spillLanes';
 export {
   describeStartFailure,
   missingQueueExplainer,
   recordStartFailure,
   type StartFailure,
   startFailureOf,
-} from './queues/startFailures';
-export { checkBroker, checkManagement } from './rabbitmq/check';
-export { missingQueueOf } from './rabbitmq/errors';
-export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
-export { publisherOf, withPublisher } from './rabbitmq/publisher';
+} from './engine/queues/startFailures';
+export { type CanceledByName, type CancelQuery } from './engine/tasks/cancel/cancelByName';
+export { cancelGroup } from './engine/tasks/cancel/cancelSwarm';
+export { watchForStoppedExecution } from './engine/tasks/cancel/stoppedParents';
+export { mustEnd, STOP_WARNINGS, type StopState } from './engine/tasks/cancel/stopRequests';
+export { startAttempt } from './engine/tasks/execution/attemptStart';
+export { beginInPlaceWait, isFollowed } from './engine/tasks/execution/inPlaceWait';
 export {
-  readProviderLimits,
-  waitInFields,
-  waitInHeaders,
-  waitInText,
-} from './rateLimiter/providerHeaders';
-export { reportUsage, type Used } from './rateLimiter/reportUsage';
-export { readReservation, writeReservation } from './rateLimiter/reservation';
+  extendLease,
+  type FollowedExecution,
+  followExecution,
+  MAX_LEASE_MS,
+} from './engine/tasks/execution/runningExecution';
 export {
-  beginCall,
-  type CallResult,
-  type RateLimiter,
-  rateLimiterFor,
-  waitForReservation,
-  type Waits,
-} from './rateLimiter/waitForCapacity';
-export { checkRedis } from './redis/check';
-export {
-  type RedisClient,
-  withRedis,
-  type WithRedis,
-  withRedisIfFast,
-  withRedisOf,
-} from './redis/client';
-export { readGroupRecord } from './redis/groupRecord';
-export { parseQueueId } from './redis/keys';
-export { sumUsage } from './swarms/usage';
-export { startAttempt } from './tasks/attemptStart';
-export { cancelGroup } from './tasks/cancelSwarm';
-export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
-export { mustEnd, STOP_WARNINGS, type StopState } from './tasks/executionStops';
-export { queryTask, viewTask } from './tasks/getTask';
-export { type CanceledByName, type CancelQuery } from './tasks/cancellations/cancelByName';
-export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
-export { KnownTasks } from './tasks/knownTasks';
+  isReleased,
+  RETRY_VERDICTS,
+  keyToRetry,
+  type RetryVerdict,
+} from './engine/tasks/lifecycle/retryNow';
+export { queryTask, viewTask } from './engine/tasks/lookup/getTask';
+export { KnownTasks } from './engine/tasks/lookup/knownTasks';
 export {
   findMatches,
   interpretCancelName,
@@ -305,32 +254,124 @@ export {
   type NameKind,
   type NameQuery,
   unknownTaskIn,
-} from './tasks/locate';
+} from './engine/tasks/lookup/locate';
+export { type SentTask, SentTasks } from './engine/tasks/lookup/sentTasks';
 export {
   type NodeOutcome,
   reportExecutionEnd,
   reportExecutionEndWithRetry,
   reportOutcomeWithRetry,
-} from './tasks/reportOutcome';
-export { fittingResult } from './tasks/result';
-export { isReleased, RETRY_VERDICTS, keyToRetry, type RetryVerdict } from './tasks/retryNow';
+} from './engine/tasks/outcomes/reportOutcome';
+export { fittingResult } from './engine/tasks/outcomes/resultSchema';
 export {
-  extendLease,
-  type FollowedExecution,
-  followExecution,
-  MAX_LEASE_MS,
-} from './tasks/runningExecution';
+  createdBy,
+  type CreatedItem,
+  creatorOf,
+  rememberCreated,
+} from './engine/tasks/records/created';
+export { readPercent, reportProgress } from './engine/tasks/records/taskProgress';
+export type { CostPeriod } from './llm/costReports/dateRange';
+export { formatCost, formatDollars, formatNames } from './llm/costReports/format';
+export { type RangeReport, readCostRange, warningsAbout } from './llm/costReports/rangeReport';
+export { endpointNamed, withoutModelsPrefix } from './llm/prices/priceList';
+export type { OwnPrices } from './llm/prices/tariffs';
 export {
-  readSamples,
-  SAMPLED_REQUESTS,
-  sampleMessages,
-  type Samples,
-  type SampleScope,
-  type SampleSender,
-  storeSamples,
-} from './tasks/samples';
-export { type SentTask, SentTasks } from './tasks/sentTasks';
-export { watchForStoppedExecution } from './tasks/stoppedExecutions';
-export { readPercent, reportProgress } from './tasks/taskProgress';
-export { checkToken, readToken } from './tasks/token';
-export { startExecutionSpan } from './telemetry/executionSpan';
+  flatOptionsOf,
+  isStateless,
+  messagesOfBody,
+  settingsOfBody,
+} from './llm/providers/apiRequests';
+export { failureInBody, FoldedResponse } from './llm/providers/foldedResponse';
+export type { CallUsage, ModelRequest } from './llm/providers/llmRequest';
+export {
+  COMPATIBLE,
+  compatibleNameAt,
+  isMeteredNode,
+  nameOfRequest,
+  providerNamed,
+  providerOfCredential,
+  providerOfLangChainType,
+  providerOfNode,
+} from './llm/providers/lookup';
+export { type PromptMessage, textOfContent } from './llm/providers/promptMessages';
+export { isLlmRequest, type PaidApi, recognizeApi } from './llm/providers/providerApis';
+export { isProviderCredential, isProviderHost } from './llm/providers/providerHosts';
+export { readBilledOptions } from './llm/providers/providerRequest';
+export {
+  LITELLM_COST_HEADER,
+  readCharges,
+  readReportedTokens,
+  ResponseUsage,
+} from './llm/providers/providerUsage';
+export { gatewayAt, nameAtGateway } from './llm/rateLimiter/gateways';
+export type { LimitsOwner, ModelOwner } from './llm/rateLimiter/limitOwners';
+export {
+  readProviderLimits,
+  waitInFields,
+  waitInHeaders,
+  waitInText,
+} from './llm/rateLimiter/providerHeaders';
+export { reportUsage, type Used } from './llm/rateLimiter/reportUsage';
+export { readReservation, writeReservation } from './llm/rateLimiter/reservation';
+export {
+  beginCall,
+  type CallResult,
+  type RateLimiter,
+  rateLimiterFor,
+  waitForReservation,
+  type Waits,
+} from './llm/rateLimiter/waitForCapacity';
+export {
+  factsOfBody,
+  factsOfStored,
+  parseResponseBody,
+  restoredBody,
+  storedBody,
+  usageOfBody,
+} from './llm/responseCache/apiResponses';
+export {
+  continueNumbering,
+  type NamedRequest,
+  nameRequest,
+  type RequestContent,
+} from './llm/responseCache/requestNames';
+export { SavedTurns, type Turn } from './llm/responseCache/savedTurns';
+export { type CallNames, forgetAnswers } from './llm/responseCache/store';
+export type { PlainResponse, ResponseFacts } from './llm/responseCache/storedResponses';
+export { bookAbandonedRequests } from './llm/spending/inFlight';
+export { dayIn, isTimeZone, UTC } from './llm/spending/periods';
+export { type Amounts, type PaidCall, withoutGrants } from './llm/spending/recordCosts';
+export { nameInSwarm, pathInSwarm, swarmOfExecution } from './llm/spending/swarmLedger';
+export { expectUnmetered, recordUnmetered } from './llm/spending/unmetered';
+export { cancelOneTask, outlastTimestamps, type Stop } from './operations/actions/cancel';
+export { cancelAllAs } from './operations/actions/cancelAll';
+export {
+  type DeadLetterTarget,
+  discardDeadLetters,
+  replayDeadLetters,
+} from './operations/actions/deadLetters';
+export { Operator } from './operations/actions/operator';
+export { pauseQueueAs, resumeQueueAs, retryQueueAs } from './operations/actions/queues';
+export { controlRateLimit } from './operations/actions/rateLimits';
+export { cancelGroupAs } from './operations/actions/swarms';
+export { retryTasks } from './operations/actions/tasks';
+export { needsBroker } from './operations/monitoring/alertRules';
+export {
+  MISSING_INTERNALS_RENEWAL_MS,
+  type MissingInternal,
+  recordMissingInternals,
+} from './operations/monitoring/missingInternals';
+export {
+  checkAlertsNow,
+  Monitor,
+  type OutageState,
+  type Servers,
+} from './operations/monitoring/monitor';
+export { ALERT_TYPES, PROBLEMS } from './operations/monitoring/problems/catalog';
+export {
+  ALERT_TYPES_OF_1_2,
+  type MonitorEvent,
+  monitorSchema,
+  type MonitorSettings,
+} from './operations/monitoring/settings';
+export { sumUsage } from './operations/swarmTree/usage';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { readToken } from '../../src/tasks/token';
+import { readToken } from '../../src/base/redis/deliveryToken';
 import { listenOnLoopback, readBody, sendJson } from '../../test/support/process/loopback';
 import { Watchers } from '../../test/support/time/watchers';
 import type { PlannedTask } from './plan';

@@ -1,6 +1,6 @@
-import { messageOf } from '../../src/core/errors';
-import { brokerSchema, redisSchema } from '../../src/domain/settings';
-import { RedisClient } from '../../src/redis/client';
+import { messageOf } from '../../src/base/core/errors';
+import { brokerSchema, redisSchema } from '../../src/base/domain/settings';
+import { RedisClient } from '../../src/base/redis/client';
 import { dispatchAll } from '../../test/support/engine/dispatchAll';
 import { REDIS_PREFIX } from '../../test/support/n8n/swarmWorld';
 import { until } from '../../test/support/time/until';

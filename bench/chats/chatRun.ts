@@ -1,4 +1,4 @@
-import type { BrokerSettings, RedisSettings } from '../../src/domain/settings';
+import type { BrokerSettings, RedisSettings } from '../../src/base/domain/settings';
 
 export const QUEUE = 'chats';
 

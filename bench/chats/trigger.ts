@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { RunHost } from '../../src/domain/host';
+import type { RunHost } from '../../src/base/domain/host';
 import { serve } from '../../test/support/process/forked';
 import { startConsumer, TestHost } from '../../test/support/engine/world';
 import { type ChatRun, type ChatTrigger, now, QUEUE } from './chatRun';

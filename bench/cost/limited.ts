@@ -1,8 +1,8 @@
-import { deadQueueOf } from '../../src/domain/names';
-import { brokerSchema } from '../../src/domain/settings';
-import { replay } from '../../src/deadLetters/replay';
-import { withPublisher } from '../../src/rabbitmq/publisher';
-import { withRedis, type WithRedis } from '../../src/redis/client';
+import { deadQueueOf } from '../../src/base/domain/names';
+import { brokerSchema } from '../../src/base/domain/settings';
+import { replay } from '../../src/engine/deadLetters/replay';
+import { withPublisher } from '../../src/base/rabbitmq/publisher';
+import { withRedis, type WithRedis } from '../../src/base/redis/client';
 import { MODEL_LINKS } from '../../test/support/workflows/agentWorld';
 import { draft, inTurn, publish } from '../../test/support/nodes/workflowNodes';
 import { rounded } from '../shared/benchmark';

@@ -1,6 +1,6 @@
-import { readCostRange } from '../../src/costs/rangeReport';
-import { addDays, dayIn, UTC } from '../../src/costs/periods';
-import { withRedis } from '../../src/redis/client';
+import { readCostRange } from '../../src/llm/costReports/rangeReport';
+import { addDays, dayIn, UTC } from '../../src/llm/spending/periods';
+import { withRedis } from '../../src/base/redis/client';
 import {
   agentRoot,
   calculator,

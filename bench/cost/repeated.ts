@@ -1,4 +1,4 @@
-import { usageIn } from '../../src/domain/usage';
+import { usageIn } from '../../src/base/domain/usage';
 import {
   agentRoot,
   calculator,

@@ -2,11 +2,11 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 
-import { RateLimits } from '../../src/rateLimiter/rateLimits';
-import { reservationOf } from '../../src/rateLimiter/reservation';
-import { askSchema } from '../../src/domain/rateLimits';
-import type { RedisSettings } from '../../src/domain/settings';
-import { RedisClient } from '../../src/redis/client';
+import { RateLimits } from '../../src/llm/rateLimiter/rateLimits';
+import { reservationOf } from '../../src/llm/rateLimiter/reservation';
+import { askSchema } from '../../src/base/domain/rateLimits';
+import type { RedisSettings } from '../../src/base/domain/settings';
+import { RedisClient } from '../../src/base/redis/client';
 import { maxInAMinute } from '../../test/support/llm/llmCalls';
 import { quantile } from '../../test/support/time/quantile';
 import type { Callers } from './callerHost';

@@ -1,5 +1,5 @@
-import type { ProviderLimits } from '../../src/domain/reportedLimits';
-import { readProviderLimits, waitInHeaders } from '../../src/rateLimiter/providerHeaders';
+import type { ProviderLimits } from '../../src/base/domain/reportedLimits';
+import { readProviderLimits, waitInHeaders } from '../../src/llm/rateLimiter/providerHeaders';
 import type { LlmScenario } from '../../test/support/llm/llmScenarios';
 
 /** For each API, its URL path on the mock provider and its provider name in OpenTelemetry. */

@@ -1,6 +1,6 @@
-import { beginCall, rateLimiterFor } from '../../src/rateLimiter/waitForCapacity';
-import { sleep } from '../../src/core/retryWhileUnavailable';
-import type { RedisSettings } from '../../src/domain/settings';
+import { beginCall, rateLimiterFor } from '../../src/llm/rateLimiter/waitForCapacity';
+import { sleep } from '../../src/base/core/retryWhileUnavailable';
+import type { RedisSettings } from '../../src/base/domain/settings';
 import { serve } from '../../test/support/process/forked';
 
 export interface Callers {

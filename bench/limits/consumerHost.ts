@@ -1,8 +1,16 @@
-import { Consumer } from '../../src/consumer/consumer';
-import { sleep } from '../../src/core/retryWhileUnavailable';
-import { consumerSchema, type BrokerSettings, type RedisSettings } from '../../src/domain/settings';
-import type { RunHost } from '../../src/domain/host';
-import { beginCall, rateLimiterFor, type RateLimiter } from '../../src/rateLimiter/waitForCapacity';
+import { Consumer } from '../../src/engine/consumer/consumer';
+import { sleep } from '../../src/base/core/retryWhileUnavailable';
+import {
+  consumerSchema,
+  type BrokerSettings,
+  type RedisSettings,
+} from '../../src/base/domain/settings';
+import type { RunHost } from '../../src/base/domain/host';
+import {
+  beginCall,
+  rateLimiterFor,
+  type RateLimiter,
+} from '../../src/llm/rateLimiter/waitForCapacity';
 import { llmScenarios } from '../../test/support/llm/llmScenarios';
 import { serve } from '../../test/support/process/forked';
 import { callLlm, type LlmAnswer } from './callLlm';

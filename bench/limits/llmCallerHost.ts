@@ -1,5 +1,5 @@
-import { beginCall, rateLimiterFor } from '../../src/rateLimiter/waitForCapacity';
-import type { RedisSettings } from '../../src/domain/settings';
+import { beginCall, rateLimiterFor } from '../../src/llm/rateLimiter/waitForCapacity';
+import type { RedisSettings } from '../../src/base/domain/settings';
 import { askOf, type LlmScenario } from '../../test/support/llm/llmScenarios';
 import { serve } from '../../test/support/process/forked';
 import { callLlm } from './callLlm';

@@ -1,4 +1,4 @@
-import { sleep } from '../../src/core/retryWhileUnavailable';
+import { sleep } from '../../src/base/core/retryWhileUnavailable';
 import {
   type Counted,
   countedTokens,

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 
-import type { RedisSettings } from '../../src/domain/settings';
-import type { RateLimits } from '../../src/rateLimiter/rateLimits';
+import type { RedisSettings } from '../../src/base/domain/settings';
+import type { RateLimits } from '../../src/llm/rateLimiter/rateLimits';
 import type { llmFigures, LlmScenario } from '../../test/support/llm/llmScenarios';
 import type { Resources } from '../../test/support/process/owned';
 import { type Forked, startForked } from '../../test/support/process/forked';

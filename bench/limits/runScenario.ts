@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 
 import { connect } from 'amqplib';
 
-import type { RateLimits } from '../../src/rateLimiter/rateLimits';
+import type { RateLimits } from '../../src/llm/rateLimiter/rateLimits';
 import type { ConsumeAsk } from './consumerHost';
 import { fairness, figuresOf, type Figures } from './figures';
 import type { Forked } from '../../test/support/process/forked';

@@ -1,4 +1,4 @@
-import type { RateLimitOptions } from '../../src/domain/rateLimits';
+import type { RateLimitOptions } from '../../src/base/domain/rateLimits';
 import { longTailed } from '../../test/support/llm/llmCalls';
 import { MINUTE_MS, TOKENS_PER_MINUTE } from '../../test/support/llm/llmScenarios';
 import { seededChance } from '../../test/support/llm/provider/chance';

@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-import { brokerSchema, redisSchema } from '../../src/domain/settings';
+import { brokerSchema, redisSchema } from '../../src/base/domain/settings';
 import { startChild, type Child } from '../../test/support/process/childProcess';
 import { BUILD } from '../engine/engine';
 

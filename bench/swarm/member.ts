@@ -2,7 +2,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
-import type { BrokerSettings, RedisSettings } from '../../src/domain/settings';
+import type { BrokerSettings, RedisSettings } from '../../src/base/domain/settings';
 
 /** The settings of one consumer process in the `swarm` benchmark. */
 export interface Member {

@@ -1,15 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { Consumer } from '../../src/consumer/consumer';
-import { consumerSchema } from '../../src/domain/settings';
-import type { DeliveryItem } from '../../src/domain/host';
-import type { RunEnd } from '../../src/domain/outcome';
-import { fanOut } from '../../src/groups/fanOut';
-import { readToken } from '../../src/tasks/token';
-import type { CheckingPublisher } from '../../src/rabbitmq/bulkPublishing';
-import { withPublisher } from '../../src/rabbitmq/publisher';
-import { withRedis } from '../../src/redis/client';
+import { Consumer } from '../../src/engine/consumer/consumer';
+import { consumerSchema } from '../../src/base/domain/settings';
+import type { DeliveryItem } from '../../src/base/domain/host';
+import type { RunEnd } from '../../src/base/domain/outcome';
+import { fanOut } from '../../src/engine/groups/fanOut';
+import { readToken } from '../../src/base/redis/deliveryToken';
+import type { CheckingPublisher } from '../../src/base/rabbitmq/bulkPublishing';
+import { withPublisher } from '../../src/base/rabbitmq/publisher';
+import { withRedis } from '../../src/base/redis/client';
 import type { Member, News, Plan } from './member';
 
 const emit = (news: News) => process.send?.(news);

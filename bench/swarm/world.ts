@@ -1,6 +1,6 @@
 import { Redis } from 'ioredis';
 
-import { Keys } from '../../src/redis/keys';
+import { Keys } from '../../src/base/redis/keys';
 import { startOwning } from '../../test/support/process/owned';
 import { connectPlainBroker } from '../../test/support/clients/plainRabbitmq';
 import { startRabbitMq } from '../../test/support/servers/rabbitMq';

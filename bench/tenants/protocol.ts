@@ -1,4 +1,8 @@
-import type { BrokerSettings, ConsumerOptions, RedisSettings } from '../../src/domain/settings';
+import type {
+  BrokerSettings,
+  ConsumerOptions,
+  RedisSettings,
+} from '../../src/base/domain/settings';
 
 /** Returns Unix time in fractional ms, which is comparable between processes. */
 export const now = (): number => performance.timeOrigin + performance.now();

@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { laneOf } from '../../src/domain/names';
-import type { ConsumerOptions } from '../../src/domain/settings';
+import { laneOf } from '../../src/base/domain/names';
+import type { ConsumerOptions } from '../../src/base/domain/settings';
 import { startForked } from '../../test/support/process/forked';
 import type { PlainBroker } from '../../test/support/clients/plainRabbitmq';
 import type { Question, Report, TriggerSetup } from './protocol';

@@ -5,14 +5,14 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
-import { LEGACY_AGENT_SWARM, withLegacy } from '../legacy/descriptions';
-import { followResumed } from '../executions/executionEnd';
-import { watchPaidNodes } from '../executions/unmetered/watch';
-import { checkNode } from '../internals/checks';
-import { continueMetering } from '../metering/continueMetering';
-import { searchRateLimits } from '../shared/rateLimitFields';
-import { credentialTest } from '../shared/credentialTest';
-import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
+import { LEGACY_AGENT_SWARM, withLegacy } from '../lib/legacyForms/descriptions';
+import { followResumed } from '../lib/executions/executionEnd';
+import { watchPaidNodes } from '../lib/executions/unmetered/watch';
+import { checkNode } from '../lib/n8nInternals/checks';
+import { continueMetering } from '../lib/metering/continueMetering';
+import { searchRateLimits } from '../lib/forms/rateLimitFields';
+import { credentialTest } from '../lib/forms/credentialTest';
+import { searchConsumedQueues, searchQueues } from '../lib/forms/queueFields';
 import { redisIfChosen, redisSettingsIfChosen } from './credentials';
 import { agentSwarmDescription } from './description';
 import type { Operation } from './operation';

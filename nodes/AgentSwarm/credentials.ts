@@ -7,8 +7,8 @@ import {
   withRedis,
   type WithRedis,
 } from '../../src/internal';
-import { redisOf, selectedRedisCredential } from '../shared/credentials';
-import { behaviourOf } from '../shared/versions';
+import { redisOf, selectedRedisCredential } from '../lib/forms/credentials';
+import { behaviourOf } from '../lib/forms/versions';
 
 /** Caches the Redis settings per node run, because n8n queries its database each time a credential is read. */
 const settingsOf = perObject(redisOf);

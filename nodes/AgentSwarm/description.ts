@@ -1,9 +1,9 @@
 import { type INodeProperties, type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredentials } from '../shared/credentials';
-import { shownIf } from '../shared/fields';
-import { CURRENT_VERSION } from '../shared/versions';
+import { swarmCredentials } from '../lib/forms/credentials';
+import { shownIf } from '../lib/forms/fields';
+import { CURRENT_VERSION } from '../lib/forms/versions';
 import type { Operation } from './operation';
 import { OPERATIONS } from './operations';
 import { withToolFields } from './tools';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { isTool } from '../internals/execution';
+import { isTool } from '../lib/n8nInternals/runningExecution/execution';
 
 /** The content that is sent for an input item, as a task or as a result. */
 interface Sent {

@@ -6,7 +6,7 @@ import type {
 } from 'n8n-workflow';
 
 import { isAgentSwarmError, messageOf } from '../../src/internal';
-import { hintOf, nodeError, nodeErrorOf } from '../shared/errors';
+import { hintOf, nodeError, nodeErrorOf } from '../lib/forms/errors';
 
 /** An output item without its `pairedItem`, which `toOutput` adds. */
 export interface Output {

@@ -1,9 +1,8 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { Operator, type WithRedis } from '../../src/internal';
-import { DeliveryFinder } from '../executions/deliveryFinder';
-import { isTool } from '../internals/execution';
-import { type FieldLabels, withLabel } from '../shared/errors';
+import { DeliveryFinder } from '../lib/executions/deliveryFinder';
+import { type FieldLabels, withLabel } from '../lib/forms/errors';
 import {
   type Field,
   field,
@@ -11,8 +10,9 @@ import {
   type FormValues,
   readFields,
   type Shown,
-} from '../shared/fields';
-import { Parameters, type Read } from '../shared/parameters';
+} from '../lib/forms/fields';
+import { Parameters, type Read } from '../lib/forms/parameters';
+import { isTool } from '../lib/n8nInternals/runningExecution/execution';
 import { requireRedis } from './credentials';
 import { failedItem, forEachItem, type Output, toOutput } from './itemResults';
 import { Reach } from './reach';

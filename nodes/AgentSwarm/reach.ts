@@ -12,10 +12,10 @@ import {
   ValidationError,
   type WithRedis,
 } from '../../src/internal';
-import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
-import { field, shownIf } from '../shared/fields';
-import { isTool } from '../internals/execution';
-import { nameOfCaller, nameOfExecution } from '../executions/origin';
+import { DeliveryFinder, genuineToken } from '../lib/executions/deliveryFinder';
+import { field, shownIf } from '../lib/forms/fields';
+import { isTool } from '../lib/n8nInternals/runningExecution/execution';
+import { nameOfCaller, nameOfExecution } from '../lib/executions/origin';
 import { requireRedis } from './credentials';
 
 export const reachOption = field.choice(

@@ -1,9 +1,9 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type Stop, STOP_WARNINGS, type StopState } from '../../src/internal';
-import { callsOf } from '../executions/calls';
-import { hintOnce } from '../shared/hints';
-import { behaviourOf } from '../shared/versions';
+import { callsOf } from '../lib/executions/calls';
+import { hintOnce } from '../lib/forms/hints';
+import { behaviourOf } from '../lib/forms/versions';
 
 /** Returns what the Stop Execution field means for this node. */
 export async function stopOf(context: IExecuteFunctions, isOn: boolean): Promise<Stop> {

@@ -1,9 +1,9 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import { truncate } from '../../src/internal';
-import { isTool } from '../internals/execution';
-import { field, type Property, propertiesOf, shownIf } from '../shared/fields';
-import { withToolDefaults } from '../shared/toolFields';
+import { field, type Property, propertiesOf, shownIf } from '../lib/forms/fields';
+import { withToolDefaults } from '../lib/forms/toolFields';
+import { isTool } from '../lib/n8nInternals/runningExecution/execution';
 import type { Operation } from './operation';
 
 /** Returns an operation's form fields, including those shown only when the node is used as a tool. */

@@ -1,8 +1,8 @@
 import type { INodeType, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
-import { LEGACY_MONITOR_TRIGGER, withLegacy } from '../legacy/descriptions';
-import { credentialTest } from '../shared/credentialTest';
-import { triggerErrorOf } from '../shared/errors';
+import { credentialTest } from '../lib/forms/credentialTest';
+import { triggerErrorOf } from '../lib/forms/errors';
+import { LEGACY_MONITOR_TRIGGER, withLegacy } from '../lib/legacyForms/descriptions';
 import { monitorTriggerDescription } from './description';
 import { startMonitor, testMonitor } from './trigger';
 

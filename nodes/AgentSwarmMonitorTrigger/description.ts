@@ -2,11 +2,11 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
 import { monitorSchema } from '../../src/internal';
-import { alertChoices } from '../shared/alertChoices';
-import { swarmCredentials } from '../shared/credentials';
-import { field, propertiesOf } from '../shared/fields';
-import { MINUTE_MS } from '../shared/parameters';
-import { CURRENT_VERSION } from '../shared/versions';
+import { alertChoices } from '../lib/forms/alertChoices';
+import { swarmCredentials } from '../lib/forms/credentials';
+import { field, propertiesOf } from '../lib/forms/fields';
+import { MINUTE_MS } from '../lib/forms/parameters';
+import { CURRENT_VERSION } from '../lib/forms/versions';
 
 const DEFAULTS = monitorSchema.parse({});
 

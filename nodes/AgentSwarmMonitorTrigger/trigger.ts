@@ -17,17 +17,17 @@ import {
   splitList,
   ValidationError,
 } from '../../src/internal';
-import { readServers } from '../activation/servers';
-import { triggerIdOf } from '../activation/startReport';
-import { startTrigger } from '../activation/startTrigger';
-import { refuseEngine2 } from '../internals/engine';
-import { isCancellation } from '../internals/n8nTexts';
-import { brokerOf } from '../shared/credentials';
-import { nodeErrorOf } from '../shared/errors';
-import { behaviourOf } from '../shared/versions';
-import { propertiesOf, toSettings } from '../shared/fields';
-import { MINUTE_MS, toFraction } from '../shared/parameters';
-import { retiredFields } from '../shared/retiredFields';
+import { readServers } from '../lib/activation/servers';
+import { triggerIdOf } from '../lib/activation/startReport';
+import { startTrigger } from '../lib/activation/startTrigger';
+import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
+import { isCancellation } from '../lib/n8nInternals/access/n8nTexts';
+import { brokerOf } from '../lib/forms/credentials';
+import { nodeErrorOf } from '../lib/forms/errors';
+import { behaviourOf } from '../lib/forms/versions';
+import { propertiesOf, toSettings } from '../lib/forms/fields';
+import { MINUTE_MS, toFraction } from '../lib/forms/parameters';
+import { retiredFields } from '../lib/forms/retiredFields';
 import { ALL_ALERTS, monitorTriggerDescription } from './description';
 
 /** A placeholder with all the fields of an alert, so that users can build a workflow while no alert is firing. */

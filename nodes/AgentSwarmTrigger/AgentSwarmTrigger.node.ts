@@ -6,11 +6,11 @@ import type {
   ITriggerResponse,
 } from 'n8n-workflow';
 
-import { LEGACY_TRIGGER, withLegacy } from '../legacy/descriptions';
-import { searchRateLimits } from '../shared/rateLimitFields';
-import { credentialTest } from '../shared/credentialTest';
-import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
-import { searchQueues } from '../shared/queueFields';
+import { LEGACY_TRIGGER, withLegacy } from '../lib/legacyForms/descriptions';
+import { searchRateLimits } from '../lib/forms/rateLimitFields';
+import { credentialTest } from '../lib/forms/credentialTest';
+import { nodeErrorOf, triggerErrorOf } from '../lib/forms/errors';
+import { searchQueues } from '../lib/forms/queueFields';
 import { triggerDescription } from './description';
 import { beginExecution } from './executionStart';
 import { readTestItems } from './testItems';

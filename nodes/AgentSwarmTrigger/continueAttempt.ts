@@ -8,15 +8,19 @@ import {
   startAttempt,
   type WithRedis,
 } from '../../src/internal';
-import { deliveryOf, liveTokensIn } from '../executions/deliveryFinder';
-import { digestsIn } from '../executions/runDigests';
-import { canLookUpExecutions } from '../internals/checks';
-import { callerIn, type ExecutionRecord, flowContextOf } from '../internals/executionRecord';
-import { flowIn, graphOf } from '../internals/nodeRuns';
-import { canRestore, restore } from '../internals/restore';
-import { readEndedExecution } from '../internals/savedExecution';
-import { inheritRequests } from '../metering/reports/bookedRequests';
-import { hintOnce } from '../shared/hints';
+import { deliveryOf, liveTokensIn } from '../lib/executions/deliveryFinder';
+import { digestsIn } from '../lib/executions/runDigests';
+import { hintOnce } from '../lib/forms/hints';
+import { inheritRequests } from '../lib/metering/reports/bookedRequests';
+import { canLookUpExecutions } from '../lib/n8nInternals/checks';
+import {
+  callerIn,
+  type ExecutionRecord,
+  flowContextOf,
+} from '../lib/n8nInternals/otherExecutions/executionRecord';
+import { readEndedExecution } from '../lib/n8nInternals/otherExecutions/savedExecution';
+import { canRestore, restore } from '../lib/n8nInternals/resuming/restore';
+import { flowIn, graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { rewindPreviousRun } from './previousRun';
 
 /**

@@ -1,5 +1,5 @@
 import type { TriggerSettings, UnmatchedPath } from '../../src/internal';
-import { MINUTE_MS } from '../shared/parameters';
+import { MINUTE_MS } from '../lib/forms/parameters';
 
 type ConversationSettings = NonNullable<TriggerSettings['conversation']>;
 

@@ -1,10 +1,10 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredentials } from '../shared/credentials';
-import { field, propertiesOf, shownIf } from '../shared/fields';
-import { queueField } from '../shared/queueFields';
-import { before, CURRENT_VERSION, since } from '../shared/versions';
+import { swarmCredentials } from '../lib/forms/credentials';
+import { field, propertiesOf, shownIf } from '../lib/forms/fields';
+import { queueField } from '../lib/forms/queueFields';
+import { before, CURRENT_VERSION, since } from '../lib/forms/versions';
 import { meteringForm, meteringOptions } from './metering';
 import { commonOptions, consumerOptions, DEFAULTS, sections } from './options';
 

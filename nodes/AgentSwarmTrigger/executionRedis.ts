@@ -1,7 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import type { RedisSettings } from '../../src/internal';
-import { redisOf, selectedRedisCredential } from '../shared/credentials';
+import { redisOf, selectedRedisCredential } from '../lib/forms/credentials';
 
 /** How long a reading is kept, in ms. This also bounds the effect of clock skew between n8n's main process and a worker. */
 const READING_MS = 1000;

@@ -16,29 +16,29 @@ import {
   withRedis,
   type WithRedis,
 } from '../../src/internal';
-import { storeDigests } from '../executions/runDigests';
-import { obeyStop } from '../executions/stopWatch';
-import { saveTurnsOnce } from '../executions/turnsOnce';
-import { redisOf } from '../shared/credentials';
-import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
-import { onExecutionEnd } from '../executions/executionEnd';
-import { watchPaidNodes } from '../executions/unmetered/watch';
-import { checkExecutionStart } from '../internals/checks';
+import { storeDigests } from '../lib/executions/runDigests';
+import { obeyStop } from '../lib/executions/stopWatch';
+import { saveTurnsOnce } from '../lib/executions/turnsOnce';
+import { redisOf } from '../lib/forms/credentials';
+import { deliveryOf, liveTokenOf } from '../lib/executions/deliveryFinder';
+import { onExecutionEnd } from '../lib/executions/executionEnd';
+import { watchPaidNodes } from '../lib/executions/unmetered/watch';
+import { checkExecutionStart } from '../lib/n8nInternals/checks';
 import {
   canFollowExecution,
   isTest,
   n8nTraceparent,
   runningWorkflow,
-} from '../internals/execution';
-import { registerCaller } from '../executions/failExecution';
-import { takeOwnNodes } from '../internals/workflowNodes';
-import { keepConnections } from '../internals/savedExecution';
-import { isDetachedCall, requestOutput } from '../internals/lastOutput';
-import { MINUTE_MS, readNumberField, toMs } from '../shared/parameters';
-import { behaviourOf } from '../shared/versions';
-import { traceOfDelivery } from '../executions/origin';
-import { ExecutionMeter } from '../metering/executionMeter';
-import { startMetering } from '../metering/meterExecution';
+} from '../lib/n8nInternals/runningExecution/execution';
+import { registerCaller } from '../lib/executions/failExecution';
+import { takeOwnNodes } from '../lib/n8nInternals/runningExecution/workflowNodes';
+import { keepConnections } from '../lib/n8nInternals/otherExecutions/savedExecution';
+import { isDetachedCall, requestOutput } from '../lib/n8nInternals/runData/lastOutput';
+import { MINUTE_MS, readNumberField, toMs } from '../lib/forms/parameters';
+import { behaviourOf } from '../lib/forms/versions';
+import { traceOfDelivery } from '../lib/executions/origin';
+import { ExecutionMeter } from '../lib/metering/executionMeter';
+import { startMetering } from '../lib/metering/meterExecution';
 import { continueAttempt } from './continueAttempt';
 import { redisOfExecution } from './executionRedis';
 import { continuesAtFailedNode, readTimeouts } from './formValues';

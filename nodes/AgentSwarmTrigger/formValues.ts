@@ -1,9 +1,9 @@
 import type { IExecuteFunctions, INode, INodeProperties, ITriggerFunctions } from 'n8n-workflow';
 
 import { ownValueAt, ValidationError } from '../../src/internal';
-import { TRIGGER_COLLECTIONS } from '../legacy/trigger';
-import { field, propertiesOf } from '../shared/fields';
-import { behaviourOf } from '../shared/versions';
+import { field, propertiesOf } from '../lib/forms/fields';
+import { behaviourOf } from '../lib/forms/versions';
+import { TRIGGER_COLLECTIONS } from '../lib/legacyForms/trigger';
 import { queueForm } from './description';
 import { commonOptions, consumerOptions, sections } from './options';
 import { readParameter } from './pathFields';

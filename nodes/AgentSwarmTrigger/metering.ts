@@ -1,18 +1,18 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
 import { type Fields, fieldsIn, readDollars, textIn, ValidationError } from '../../src/internal';
-import { deliveryOf } from '../executions/deliveryFinder';
-import type { MeteringPlan } from '../executions/meteringPlan';
-import { traceOfDelivery } from '../executions/origin';
-import { checkExecutionEvents } from '../internals/checks';
-import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
-import { priceKeyOf } from '../metering/executionMeter';
-import { priceFields, pricesField } from '../metering/priceFields';
-import { inRange, readWaitAndOutput } from '../metering/settings';
-import { field, shownIf } from '../shared/fields';
-import { readFlagField, withoutExpressions } from '../shared/parameters';
-import { budgetTimeZone } from '../shared/timeZone';
-import { behaviourOf } from '../shared/versions';
+import { deliveryOf } from '../lib/executions/deliveryFinder';
+import type { MeteringPlan } from '../lib/executions/meteringPlan';
+import { traceOfDelivery } from '../lib/executions/origin';
+import { field, shownIf } from '../lib/forms/fields';
+import { readFlagField, withoutExpressions } from '../lib/forms/parameters';
+import { budgetTimeZone } from '../lib/forms/timeZone';
+import { behaviourOf } from '../lib/forms/versions';
+import { budgetField, checkFixedBudget, readOwnBudget } from '../lib/metering/budgetFields';
+import { priceKeyOf } from '../lib/metering/executionMeter';
+import { priceFields, pricesField } from '../lib/metering/priceFields';
+import { inRange, readWaitAndOutput } from '../lib/metering/settings';
+import { checkExecutionEvents } from '../lib/n8nInternals/checks';
 
 export const meteringForm = {
   meterRequests: field.flag(

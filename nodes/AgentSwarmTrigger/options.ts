@@ -1,8 +1,8 @@
 import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src/internal';
-import { field, shownIf } from '../shared/fields';
-import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
-import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';
-import { dataSchemaFields } from '../shared/schemas';
+import { field, shownIf } from '../lib/forms/fields';
+import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../lib/forms/parameters';
+import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
+import { dataSchemaFields } from '../lib/forms/schemas';
 
 /**
  * The engine's defaults, reused as the form's defaults, so that adding an option group changes nothing until one of its

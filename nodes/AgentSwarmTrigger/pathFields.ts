@@ -1,7 +1,7 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { checkPath, parsePath } from '../../src/internal';
-import { nameIn } from '../shared/queueFields';
+import { nameIn } from '../lib/forms/queueFields';
 
 /*
  * Users often enter an expression such as `{{ $json.data.chat }}` in a field that expects a path. A trigger has no

@@ -1,8 +1,8 @@
 import type { INode } from 'n8n-workflow';
 
 import type { FailedNode, PreviousRun } from '../../src/internal';
-import { liveTokensIn } from '../executions/deliveryFinder';
-import { digestsIn } from '../executions/runDigests';
+import { liveTokensIn } from '../lib/executions/deliveryFinder';
+import { digestsIn } from '../lib/executions/runDigests';
 import {
   kindOf,
   mentions,
@@ -10,11 +10,19 @@ import {
   rootsOf,
   targetsOf,
   waitsForRequest,
-} from '../executions/workflowGraph';
-import { type Checkpoint, rewind, rewindToSource } from '../internals/checkpoint';
-import { callerIn, type ExecutionRecord } from '../internals/executionRecord';
-import { isDetachedCall } from '../internals/lastOutput';
-import { flowIn, pendingNodes, runsIn, type WorkflowGraph } from '../internals/nodeRuns';
+} from '../lib/executions/workflowGraph';
+import {
+  callerIn,
+  type ExecutionRecord,
+} from '../lib/n8nInternals/otherExecutions/executionRecord';
+import { type Checkpoint, rewind, rewindToSource } from '../lib/n8nInternals/resuming/checkpoint';
+import { isDetachedCall } from '../lib/n8nInternals/runData/lastOutput';
+import {
+  flowIn,
+  pendingNodes,
+  runsIn,
+  type WorkflowGraph,
+} from '../lib/n8nInternals/runData/nodeRuns';
 import { sharesUnsavedState } from './unsavedState';
 
 /** Operations that run again if the node after them fails, because their reservation or lease ends with the attempt. */

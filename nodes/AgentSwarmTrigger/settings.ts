@@ -13,14 +13,14 @@ import {
   type TriggerSettings,
   ValidationError,
 } from '../../src/internal';
-import { n8nSetting } from '../internals/environment';
-import { propertiesOf, type Take, toSettings } from '../shared/fields';
-import { readDataSchema } from '../shared/schemas';
-import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameters';
-import { nameIn, requiredName } from '../shared/queueFields';
-import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
-import { retiredFields } from '../shared/retiredFields';
-import { behaviourOf } from '../shared/versions';
+import { n8nSetting } from '../lib/n8nInternals/access/environment';
+import { propertiesOf, type Take, toSettings } from '../lib/forms/fields';
+import { readDataSchema } from '../lib/forms/schemas';
+import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../lib/forms/parameters';
+import { nameIn, requiredName } from '../lib/forms/queueFields';
+import { readLimits, readRateLimitName } from '../lib/forms/rateLimitFields';
+import { retiredFields } from '../lib/forms/retiredFields';
+import { behaviourOf } from '../lib/forms/versions';
 import { queueForm } from './description';
 import { continuesAtFailedNode, readFormValues } from './formValues';
 import { consumerOptions } from './options';

@@ -19,14 +19,14 @@ import {
   type UnmatchedPath,
   withRedis,
 } from '../../src/internal';
-import { describeFutileNodes } from '../executions/futileErrors';
-import { toNodeItems } from '../executions/runHost';
-import { sampleScopeOf } from '../executions/samples';
-import { runningWorkflow } from '../internals/execution';
-import { graphOf } from '../internals/nodeRuns';
-import { brokerOf, redisOf } from '../shared/credentials';
-import { hintOnce } from '../shared/hints';
-import { MINUTE_MS } from '../shared/parameters';
+import { describeFutileNodes } from '../lib/executions/futileErrors';
+import { toNodeItems } from '../lib/executions/runHost';
+import { sampleScopeOf } from '../lib/executions/samples';
+import { brokerOf, redisOf } from '../lib/forms/credentials';
+import { hintOnce } from '../lib/forms/hints';
+import { MINUTE_MS } from '../lib/forms/parameters';
+import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
+import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
 import { isTestDataAutomatic, readConsumerSettings, readTestJson } from './settings';
 

@@ -16,17 +16,17 @@ import {
   SHORTAGE_REMEDIES,
   watchForShutdown,
 } from '../../src/internal';
-import type { OpenTrigger } from '../activation/backgroundStart';
-import { triggerIdOf } from '../activation/startReport';
-import { startTrigger } from '../activation/startTrigger';
-import { brokerOf, redisOf } from '../shared/credentials';
-import { describeFutile, describeFutileNodes } from '../executions/futileErrors';
-import { n8nRuns } from '../executions/runHost';
-import { checkActivation } from '../internals/checks';
-import { refuseEngine2 } from '../internals/engine';
-import { graphOf } from '../internals/nodeRuns';
-import { nameIn } from '../shared/queueFields';
-import { noRateLimit } from '../shared/rateLimitErrors';
+import type { OpenTrigger } from '../lib/activation/backgroundStart';
+import { triggerIdOf } from '../lib/activation/startReport';
+import { startTrigger } from '../lib/activation/startTrigger';
+import { brokerOf, redisOf } from '../lib/forms/credentials';
+import { describeFutile, describeFutileNodes } from '../lib/executions/futileErrors';
+import { n8nRuns } from '../lib/executions/runHost';
+import { checkActivation } from '../lib/n8nInternals/checks';
+import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
+import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
+import { nameIn } from '../lib/forms/queueFields';
+import { noRateLimit } from '../lib/forms/rateLimitErrors';
 import { describeLongSilence, throttledUnmatched } from './conversationWarnings';
 import { checkMeteringForm } from './metering';
 import { readConsumerSettings, readStoreInput } from './settings';

@@ -1,8 +1,8 @@
 import type { INodeType, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { LEGACY_CHAT_MODEL, withLegacy } from '../legacy/descriptions';
-import { searchRateLimits } from '../shared/rateLimitFields';
-import { credentialTest } from '../shared/credentialTest';
+import { LEGACY_CHAT_MODEL, withLegacy } from '../lib/legacyForms/descriptions';
+import { searchRateLimits } from '../lib/forms/rateLimitFields';
+import { credentialTest } from '../lib/forms/credentialTest';
 import { rateLimitedChatModelDescription } from './description';
 import { supplyModel } from './supplyModel';
 

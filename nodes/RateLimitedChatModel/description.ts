@@ -1,14 +1,14 @@
 import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredentials } from '../shared/credentials';
-import { field, propertiesOf } from '../shared/fields';
-import { limitsField, rateLimitField } from '../shared/rateLimitFields';
-import { CURRENT_VERSION } from '../shared/versions';
-import { budgetField } from '../metering/budgetFields';
-import { pricesField } from '../metering/priceFields';
-import { DEFAULTS, inRange } from '../metering/settings';
-import { TENANT_OF_ITEM } from '../metering/tenant';
+import { swarmCredentials } from '../lib/forms/credentials';
+import { field, propertiesOf } from '../lib/forms/fields';
+import { limitsField, rateLimitField } from '../lib/forms/rateLimitFields';
+import { CURRENT_VERSION } from '../lib/forms/versions';
+import { budgetField } from '../lib/metering/budgetFields';
+import { pricesField } from '../lib/metering/priceFields';
+import { DEFAULTS, inRange } from '../lib/metering/settings';
+import { TENANT_OF_ITEM } from '../lib/metering/tenant';
 
 const rateLimitedChatModelForm = {
   wiring: field.notice(

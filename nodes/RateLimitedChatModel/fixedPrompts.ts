@@ -1,12 +1,12 @@
 import type { INode, ISupplyDataFunctions } from 'n8n-workflow';
 
 import { fieldsIn } from '../../src/internal';
-import type { BlockingCallback, Message } from '../internals/langchain';
-import { parentContext } from '../internals/subNode';
-import { runningNode } from '../internals/workflowNodes';
-import { nodeError } from '../shared/errors';
-import { expressionsInFixed } from '../shared/parameters';
-import { executionView } from '../metering/executionView';
+import type { BlockingCallback, Message } from '../lib/langchain/types';
+import { parentContext } from '../lib/n8nInternals/runningExecution/subNode';
+import { runningNode } from '../lib/n8nInternals/runningExecution/workflowNodes';
+import { nodeError } from '../lib/forms/errors';
+import { expressionsInFixed } from '../lib/forms/parameters';
+import { executionView } from '../lib/metering/executionView';
 
 /** A parameter that contains `{{ }}` expression syntax but is in Fixed mode, so n8n does not evaluate it. */
 interface FixedPrompt {

@@ -7,11 +7,11 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
-import { LEGACY_RUN_IN_PARALLEL, withLegacy } from '../legacy/descriptions';
-import { runAgain } from '../internals/resume';
-import { credentialTest } from '../shared/credentialTest';
-import { nodeErrorOf } from '../shared/errors';
-import { searchQueues } from '../shared/queueFields';
+import { LEGACY_RUN_IN_PARALLEL, withLegacy } from '../lib/legacyForms/descriptions';
+import { runAgain } from '../lib/n8nInternals/resuming/resume';
+import { credentialTest } from '../lib/forms/credentialTest';
+import { nodeErrorOf } from '../lib/forms/errors';
+import { searchQueues } from '../lib/forms/queueFields';
 import { runInParallelDescription } from './description';
 import { failedItems } from './failures';
 import { outputsOf } from './output';

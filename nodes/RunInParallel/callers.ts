@@ -1,7 +1,7 @@
 import { getChildNodes, type IDataObject, type INode } from 'n8n-workflow';
 
-import { waitsForRequest } from '../executions/workflowGraph';
-import type { ChainLink } from '../internals/callChain';
+import { waitsForRequest } from '../lib/executions/workflowGraph';
+import type { ChainLink } from '../lib/n8nInternals/otherExecutions/callChain';
 
 /*
  * Detects callers that would get a wrong result if the execution were suspended. n8n treats a suspension like the end

@@ -7,8 +7,8 @@ import {
 } from '../../src/internal';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { nodeError } from '../shared/errors';
-import { hintOnce } from '../shared/hints';
+import { nodeError } from '../lib/forms/errors';
+import { hintOnce } from '../lib/forms/hints';
 import { describeEnd } from './failures';
 import { representatives, sourceOf } from './pairing';
 import type { ParallelRun, Plan, SentGroup } from './types';

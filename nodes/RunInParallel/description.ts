@@ -3,9 +3,9 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 import { manualPage } from '../../credentials/manual';
 import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOutForm';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
-import { swarmCredentials } from '../shared/credentials';
-import { field, propertiesOf, shownIf } from '../shared/fields';
-import { before, CURRENT_VERSION, since, versionsWith } from '../shared/versions';
+import { swarmCredentials } from '../lib/forms/credentials';
+import { field, propertiesOf, shownIf } from '../lib/forms/fields';
+import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
 
 const {
   joinIntent: _intent,

@@ -9,9 +9,9 @@ import {
   workflowsConsuming,
 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
-import { nodeError } from '../shared/errors';
-import { hintOnce } from '../shared/hints';
-import { behaviourOf } from '../shared/versions';
+import { nodeError } from '../lib/forms/errors';
+import { hintOnce } from '../lib/forms/hints';
+import { behaviourOf } from '../lib/forms/versions';
 import { itemOf, sourceOf } from './pairing';
 import type { ParallelRun } from './types';
 

@@ -2,7 +2,7 @@ import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import type { ChildReport } from '../../src/internal';
 import { failedItem } from '../AgentSwarm/itemResults';
-import { behaviourOf } from '../shared/versions';
+import { behaviourOf } from '../lib/forms/versions';
 
 /*
  * n8n treats an item whose only field is `error` as failed. It routes the item to the error output, merged with the

@@ -1,10 +1,10 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type NodeOutcome, reportOutcomeWithRetry } from '../../src/internal';
-import { failExecution } from '../executions/failExecution';
-import type { ConcurrencyLimit } from '../internals/concurrency';
-import { nodeError } from '../shared/errors';
-import { behaviourOf } from '../shared/versions';
+import { failExecution } from '../lib/executions/failExecution';
+import { nodeError } from '../lib/forms/errors';
+import { behaviourOf } from '../lib/forms/versions';
+import type { ConcurrencyLimit } from '../lib/n8nInternals/instance/concurrency';
 import type { WaitingCaller } from './callers';
 import type { Waiter } from './waiter';
 

@@ -1,8 +1,8 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { type GroupOrItems, withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
-import { isConnected } from '../internals/nodeRuns';
-import { behaviourOf } from '../shared/versions';
+import { behaviourOf } from '../lib/forms/versions';
+import { isConnected } from '../lib/n8nInternals/runData/nodeRuns';
 import type { EndedChild, EndedGroup } from './collect';
 import { failedChild, isForErrorOutput } from './failures';
 import { itemOf } from './pairing';

@@ -1,7 +1,7 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { getOrInsert } from '../../src/internal';
-import { outputOf } from '../internals/executionRecord';
+import { outputOf } from '../lib/n8nInternals/otherExecutions/executionRecord';
 
 /**
  * Returns the index of the input item that produced a child task. With a task list, all children come from the same

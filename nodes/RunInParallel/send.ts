@@ -3,8 +3,8 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 import { fanOut, publisherOf, sha256 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
-import { nameOfExecution, placeOf } from '../executions/origin';
-import { brokerOf } from '../shared/credentials';
+import { nameOfExecution, placeOf } from '../lib/executions/origin';
+import { brokerOf } from '../lib/forms/credentials';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 

@@ -2,8 +2,8 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { FullWorker, sleep } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import type { ChainLink } from '../internals/callChain';
-import { type ConcurrencyLimit, countWorkers } from '../internals/concurrency';
+import { type ConcurrencyLimit, countWorkers } from '../lib/n8nInternals/instance/concurrency';
+import type { ChainLink } from '../lib/n8nInternals/otherExecutions/callChain';
 
 /*
  * Prevents deadlock under n8n's concurrency limit. An execution that waits without suspending keeps its concurrency

@@ -8,9 +8,12 @@ import {
   sleep,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { type ChainLink, readStatus } from '../internals/callChain';
-import { executionDeadline, failBeforeNextNode } from '../internals/execution';
-import { nodeError } from '../shared/errors';
+import { nodeError } from '../lib/forms/errors';
+import { type ChainLink, readStatus } from '../lib/n8nInternals/otherExecutions/callChain';
+import {
+  executionDeadline,
+  failBeforeNextNode,
+} from '../lib/n8nInternals/runningExecution/execution';
 
 /** How often a sub-workflow polls the status of its calling executions, in ms. */
 const CHECK_MS = 3000;

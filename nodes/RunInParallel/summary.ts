@@ -1,7 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { figure, formatCost, sumUsage } from '../../src/internal';
-import { hintOnce } from '../shared/hints';
+import { hintOnce } from '../lib/forms/hints';
 import type { EndedGroup } from './collect';
 import type { Verdict } from './verdict';
 

@@ -9,9 +9,13 @@ import {
   watchForStoppedExecution,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { executionDeadline } from '../internals/execution';
-import { waitingExecution } from '../internals/executionRecord';
-import { canSuspendAgain, suspendUntil, TIMER_LEAD_MS } from '../internals/resumeTimer';
+import { waitingExecution } from '../lib/n8nInternals/otherExecutions/executionRecord';
+import {
+  canSuspendAgain,
+  suspendUntil,
+  TIMER_LEAD_MS,
+} from '../lib/n8nInternals/resuming/resumeTimer';
+import { executionDeadline } from '../lib/n8nInternals/runningExecution/execution';
 import type { Plan, SentGroup } from './types';
 
 /**

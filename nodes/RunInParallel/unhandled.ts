@@ -1,10 +1,10 @@
 import type { IExecuteFunctions, INodeExecutionData, NodeOperationError } from 'n8n-workflow';
 
 import { formatNames, shorten, titleOf, UNHANDLED_FAILURES } from '../../src/internal';
-import { fatalErrorOf } from '../executions/failExecution';
-import { failAtEnd, takeReminder } from '../internals/lateFailure';
-import { nodeError } from '../shared/errors';
-import { hintOnce } from '../shared/hints';
+import { fatalErrorOf } from '../lib/executions/failExecution';
+import { nodeError } from '../lib/forms/errors';
+import { hintOnce } from '../lib/forms/hints';
+import { failAtEnd, takeReminder } from '../lib/n8nInternals/runningExecution/lateFailure';
 
 /* Fails the execution, after its last node, if items have left through a Failed output that is not connected. */
 

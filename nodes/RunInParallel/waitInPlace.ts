@@ -7,10 +7,10 @@ import {
   retryWhileUnavailable,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import type { ChainLink } from '../internals/callChain';
-import { concurrencyLimit } from '../internals/concurrency';
-import { nodeError } from '../shared/errors';
-import { behaviourOf } from '../shared/versions';
+import { nodeError } from '../lib/forms/errors';
+import { behaviourOf } from '../lib/forms/versions';
+import { concurrencyLimit } from '../lib/n8nInternals/instance/concurrency';
+import type { ChainLink } from '../lib/n8nInternals/otherExecutions/callChain';
 import { findWaitingCaller } from './callers';
 import { describeStarvation, failWith, postpone, refuseLastSlot, type Shortage } from './noSlot';
 import { type HeldSlot, holdSlot, usesSlot } from './slots';

@@ -13,11 +13,11 @@ import {
   type WithRedis,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
-import { rootExecutionOf } from '../executions/swarm';
-import { type ChainLink, readStatus } from '../internals/callChain';
-import { type ConcurrencyLimit, countSlots } from '../internals/concurrency';
-import { isTest } from '../internals/execution';
+import { DeliveryFinder, genuineToken } from '../lib/executions/deliveryFinder';
+import { rootExecutionOf } from '../lib/executions/swarm';
+import { type ConcurrencyLimit, countSlots } from '../lib/n8nInternals/instance/concurrency';
+import { type ChainLink, readStatus } from '../lib/n8nInternals/otherExecutions/callChain';
+import { isTest } from '../lib/n8nInternals/runningExecution/execution';
 
 /** How often a waiter checks whether its execution has ended, in ms, while none of its nodes is waiting. */
 const CHECK_END_MS = 500;

@@ -1,8 +1,8 @@
+import { withRedis } from '../../src/base/redis/client';
 import { brokerSettings, redisSettings } from '../../src/cli/options';
-import { withRedis } from '../../src/redis/client';
+import { listSwarms } from '../../src/operations/swarmTree/lookup';
 import { link } from '../../src/server/dashboard/ui/links';
 import { startServer } from '../../src/server/server';
-import { listSwarms } from '../../src/swarms/lookup';
 import type { Closing } from './closing';
 import type { World } from './world';
 

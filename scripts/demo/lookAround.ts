@@ -1,4 +1,4 @@
-import { shellWord } from '../../src/core/commands';
+import { shellWord } from '../../src/base/core/commands';
 import type { ExecutionRecord } from '../../test/support/n8n/n8nApi';
 import { OWNER } from '../../test/support/n8n/n8nHttp';
 import type { DemoSettings } from './settings';

@@ -1,11 +1,11 @@
-import { delayQueueTopology } from '../../src/rabbitmq/delayQueues';
+import { delayQueueTopology } from '../../src/base/rabbitmq/delayQueues';
 import {
   DEAD_EXCHANGE,
   DELIVERY_EXCHANGE,
   RETURN_EXCHANGE,
   returnQueueOf,
   UNDELIVERABLE,
-} from '../../src/domain/names';
+} from '../../src/base/domain/names';
 import { connectPlainRedis } from '../../test/support/clients/plainRedis';
 import { connectBroker, type DemoBroker } from './broker';
 import type { Closing } from './closing';

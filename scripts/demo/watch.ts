@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { delayQueueName } from '../../src/domain/names';
-import { delayLevel } from '../../src/rabbitmq/delayQueues';
-import { counted } from '../../src/core/format';
+import { delayQueueName } from '../../src/base/domain/names';
+import { delayLevel } from '../../src/base/rabbitmq/delayQueues';
+import { counted } from '../../src/base/core/format';
 import type { Progress } from './progress';
 import { POISON } from './references';
 import type { World } from './world';

@@ -1,4 +1,4 @@
-import { type Refusal, REFUSAL_RULES } from '../../src/domain/refusal';
+import { type Refusal, REFUSAL_RULES } from '../../src/base/domain/refusal';
 import { withGenerated } from './generatedPart';
 
 const TITLES: Readonly<Record<Refusal, string>> = {

@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core';
 
-import { closeIdlePublishers } from '../../src/rabbitmq/publisher';
-import { closeIdleRedisClients, withRedis } from '../../src/redis/client';
+import { closeIdlePublishers } from '../../src/base/rabbitmq/publisher';
+import { closeIdleRedisClients, withRedis } from '../../src/base/redis/client';
 import { startServer } from '../../src/server/server';
 import { settingsFor } from '../../bench/shared/benchmark';
 import { type Scene, startScene } from '../../test/support/engine/dashboardScene';

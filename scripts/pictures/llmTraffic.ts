@@ -1,7 +1,7 @@
-import { askSchema } from '../../src/domain/rateLimits';
-import { RateLimits } from '../../src/rateLimiter/rateLimits';
-import { reservationOf } from '../../src/rateLimiter/reservation';
-import type { RedisClient } from '../../src/redis/client';
+import { askSchema } from '../../src/base/domain/rateLimits';
+import type { RedisClient } from '../../src/base/redis/client';
+import { RateLimits } from '../../src/llm/rateLimiter/rateLimits';
+import { reservationOf } from '../../src/llm/rateLimiter/reservation';
 
 const TOKENS = { input: 1200, output: 300 };
 const IN_FLIGHT = 3;

@@ -34,7 +34,7 @@ export function stressRuns([file = '', ...args]) {
   const [folder, level] = relative(repository, path).split(sep);
   if (folder !== 'test' || !path.endsWith('.test.ts') || !existsSync(path)) {
     throw new Error(
-      '--stress needs the path of a test file, such as test/integration/consumer/pause.test.ts.',
+      '--stress needs the path of a test file, such as test/integration/engine/consumer/pause.test.ts.',
     );
   }
   const part = Object.keys(PROJECTS).find((name) => PROJECTS[name].includes(level)) ?? level;

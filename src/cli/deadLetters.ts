@@ -1,15 +1,15 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-import { discardDeadLetters, replayDeadLetters } from '../actions/deadLetters';
-import { deadLettersOf, describeLeftAlone, type LeftAlone } from '../deadLetters/sources';
-import { describeSuperseded } from '../deadLetters/superseded';
-import { parseJson } from '../messages/body';
-import { messageOf, ValidationError } from '../core/errors';
-import type { Delivery } from '../domain/message';
-import { deadQueueOf } from '../domain/names';
-import type { JsonObject } from '../core/json';
-import { escapeControls, shorten } from '../core/text';
-import { formatUsage, priceListWarning } from '../costs/format';
+import { discardDeadLetters, replayDeadLetters } from '../operations/actions/deadLetters';
+import { deadLettersOf, describeLeftAlone, type LeftAlone } from '../engine/deadLetters/sources';
+import { describeSuperseded } from '../engine/deadLetters/superseded';
+import { parseJson } from '../base/messages/body';
+import { messageOf, ValidationError } from '../base/core/errors';
+import type { Delivery } from '../base/domain/message';
+import { deadQueueOf } from '../base/domain/names';
+import type { JsonObject } from '../base/core/json';
+import { escapeControls, shorten } from '../base/core/text';
+import { formatUsage, priceListWarning } from '../llm/costReports/format';
 import {
   browse,
   type Browsed,
@@ -17,13 +17,17 @@ import {
   type DeadLetterFilter,
   getDeadLetter,
   type Groups,
-} from '../deadLetters/browse';
-import { formatDeadLetterJson, readOriginal } from '../deadLetters/copy';
-import type { DeadLetter, DeadLetterQueue, DeadLetterSummary } from '../deadLetters/deadLetter';
-import type { Discarded } from '../deadLetters/discard';
-import type { Replayed } from '../deadLetters/replay';
-import { readQueueSnapshots } from '../rabbitmq/brokerState';
-import { withRedisOf } from '../redis/client';
+} from '../engine/deadLetters/browse';
+import { formatDeadLetterJson, readOriginal } from '../engine/deadLetters/copy';
+import type {
+  DeadLetter,
+  DeadLetterQueue,
+  DeadLetterSummary,
+} from '../engine/deadLetters/deadLetter';
+import type { Discarded } from '../engine/deadLetters/discard';
+import type { Replayed } from '../engine/deadLetters/replay';
+import { readQueueSnapshots } from '../base/rabbitmq/brokerState';
+import { withRedisOf } from '../base/redis/client';
 import {
   type ActionFlags,
   brokerSettings,

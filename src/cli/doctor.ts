@@ -3,13 +3,13 @@ import { parseEnv } from 'node:util';
 
 import { type Command, InvalidArgumentError } from 'commander';
 
-import { decodeFile } from '../messages/body';
-import { formatError, isAgentSwarmError, messageOf } from '../core/errors';
-import { PROBLEMS } from '../monitoring/problems/catalog';
-import { type Problem, ProblemFinder } from '../monitoring/problems/finder';
-import { collectSnapshot, usesQueues } from '../monitoring/snapshot';
-import { type RedisClient, withRedis } from '../redis/client';
-import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues/queues';
+import { decodeFile } from '../base/messages/body';
+import { formatError, isAgentSwarmError, messageOf } from '../base/core/errors';
+import { PROBLEMS } from '../operations/monitoring/problems/catalog';
+import { type Problem, ProblemFinder } from '../operations/monitoring/problems/finder';
+import { collectSnapshot, usesQueues } from '../operations/monitoring/snapshot';
+import { type RedisClient, withRedis } from '../base/redis/client';
+import { currentQueues, registeredQueues, type RegisteredQueue } from '../engine/queues/queues';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
 import { claimFindings, redisFindings } from './doctor/redis';

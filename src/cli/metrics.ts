@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 
-import { metricsText, unusedPrices } from '../monitoring/metrics';
-import { collectSnapshot } from '../monitoring/snapshot';
+import { metricsText, unusedPrices } from '../operations/monitoring/metrics';
+import { collectSnapshot } from '../operations/monitoring/snapshot';
 import {
   priceOption,
   type Prices,

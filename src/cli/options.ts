@@ -1,21 +1,21 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-import { Operator } from '../actions/operator';
-import { formatError, messageOf, ValidationError } from '../core/errors';
+import { Operator } from '../operations/actions/operator';
+import { formatError, messageOf, ValidationError } from '../base/core/errors';
 import {
   brokerSchema,
   type BrokerSettings,
   redisSchema,
   type RedisSettings,
-} from '../domain/settings';
-import { escapeControls } from '../core/text';
-import { readSettings } from '../core/validation';
-import { readServerUrl, type ServerUrl } from '../core/values/serverUrls';
-import { splitList, unquoted } from '../core/values/text';
-import { durationIn, numberIn, readDollars } from '../core/values/numbers';
-import type { Price } from '../monitoring/metrics';
-import { readManagementUrl } from '../rabbitmq/managementApi';
-import { withRedisOf } from '../redis/client';
+} from '../base/domain/settings';
+import { escapeControls } from '../base/core/text';
+import { readSettings } from '../base/core/validation';
+import { readServerUrl, type ServerUrl } from '../base/core/values/serverUrls';
+import { splitList, unquoted } from '../base/core/values/text';
+import { durationIn, numberIn, readDollars } from '../base/core/values/numbers';
+import type { Price } from '../operations/monitoring/metrics';
+import { readManagementUrl } from '../base/rabbitmq/managementApi';
+import { withRedisOf } from '../base/redis/client';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -2,24 +2,24 @@ import { stat } from 'node:fs/promises';
 
 import type { Command } from 'commander';
 
-import { checkDepth } from '../core/depth';
-import { ValidationError } from '../core/errors';
-import { currentTime, DAY_MS } from '../core/time';
-import { invalidValue } from '../core/values/text';
-import { readDate } from '../core/values/dates';
-import { BUNDLED, bundledProviders, type ListedProvider } from '../costs/priceList';
-import { isPriceListOld, oldPriceListWarning } from '../costs/priceListAge';
-import { misspeltFields, parsePriceList, PRICE_LIST_URL } from '../costs/priceListFile';
-import { type Review, reviewPriceList } from '../costs/priceListReview';
-import { REFRESH_MS } from '../costs/redisCache';
+import { checkDepth } from '../base/core/depth';
+import { ValidationError } from '../base/core/errors';
+import { currentTime, DAY_MS } from '../base/core/time';
+import { invalidValue } from '../base/core/values/text';
+import { readDate } from '../base/core/values/dates';
+import { BUNDLED, bundledProviders, type ListedProvider } from '../llm/prices/priceList';
+import { isPriceListOld, oldPriceListWarning } from '../llm/prices/priceListAge';
+import { misspeltFields, parsePriceList, PRICE_LIST_URL } from '../llm/prices/priceListFile';
+import { type Review, reviewPriceList } from '../llm/prices/priceListReview';
+import { REFRESH_MS } from '../llm/prices/redisCache';
 import {
   isInUse,
   readStoredPriceList,
   removePriceList,
   storePriceList,
-} from '../costs/storedPriceList';
-import { readTextFile } from '../messages/body';
-import { type RedisClient, withRedis } from '../redis/client';
+} from '../llm/prices/storedPriceList';
+import { readTextFile } from '../base/messages/body';
+import { type RedisClient, withRedis } from '../base/redis/client';
 import {
   formatJson,
   formatLines,

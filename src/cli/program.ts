@@ -3,10 +3,10 @@ import { basename, dirname, join } from 'node:path';
 
 import { Command, CommanderError } from 'commander';
 
-import { formatError } from '../core/errors';
-import { replaceControls } from '../core/text';
-import { closeIdlePublishers } from '../rabbitmq/publisher';
-import { closeIdleRedisClients } from '../redis/client';
+import { formatError } from '../base/core/errors';
+import { replaceControls } from '../base/core/text';
+import { closeIdlePublishers } from '../base/rabbitmq/publisher';
+import { closeIdleRedisClients } from '../base/redis/client';
 import { addDeadLettersCommand } from './deadLetters';
 import { addDoctorCommand } from './doctor';
 import { addMetricsCommand } from './metrics';

@@ -1,14 +1,24 @@
 import type { Command } from 'commander';
 
-import { cancelAllAs } from '../actions/cancelAll';
-import type { Operator } from '../actions/operator';
-import { pauseQueueAs, type QueueReport, resumeQueueAs, retryQueueAs } from '../actions/queues';
-import { retryTasks } from '../actions/tasks';
-import { ValidationError } from '../core/errors';
-import { consumedQueues, queueIdOfQueue } from '../queues/queues';
-import type { RedisClient } from '../redis/client';
-import { ANY_NAME, locate } from '../tasks/locate';
-import { describeRetryNow, isReleased, reportRetryNow, keyToRetry } from '../tasks/retryNow';
+import { ValidationError } from '../base/core/errors';
+import type { RedisClient } from '../base/redis/client';
+import { consumedQueues, queueIdOfQueue } from '../engine/queues/queues';
+import {
+  describeRetryNow,
+  isReleased,
+  reportRetryNow,
+  keyToRetry,
+} from '../engine/tasks/lifecycle/retryNow';
+import { ANY_NAME, locate } from '../engine/tasks/lookup/locate';
+import { cancelAllAs } from '../operations/actions/cancelAll';
+import type { Operator } from '../operations/actions/operator';
+import {
+  pauseQueueAs,
+  type QueueReport,
+  resumeQueueAs,
+  retryQueueAs,
+} from '../operations/actions/queues';
+import { retryTasks } from '../operations/actions/tasks';
 import {
   type ActionFlags,
   brokerIfConfigured,

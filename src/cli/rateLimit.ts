@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 
-import { controlRateLimit, removeLimits } from '../actions/rateLimits';
-import { ValidationError } from '../core/errors';
-import { modelOf, titlesOf } from '../monitoring/snapshot';
-import { RateLimits } from '../rateLimiter/rateLimits';
+import { ValidationError } from '../base/core/errors';
+import { RateLimits } from '../llm/rateLimiter/rateLimits';
+import { controlRateLimit, removeLimits } from '../operations/actions/rateLimits';
+import { modelOf, titlesOf } from '../operations/monitoring/snapshot';
 import {
   type ActionFlags,
   formatJson,

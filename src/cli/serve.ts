@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type * as ServerModule from '../server/server';
 
-import { notJson, parseBody, readTextFile } from '../messages/body';
-import { ValidationError } from '../core/errors';
-import type { Json } from '../core/json';
+import { notJson, parseBody, readTextFile } from '../base/messages/body';
+import { ValidationError } from '../base/core/errors';
+import type { Json } from '../base/core/json';
 import type { ListenAddress, SignIn } from '../server/server';
 import {
   formatJson,

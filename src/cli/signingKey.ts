@@ -1,15 +1,15 @@
 import { type Command, Option } from 'commander';
 
-import { ValidationError } from '../core/errors';
-import type { BrokerSettings } from '../domain/settings';
-import { DAY_MS } from '../core/time';
-import { readQueueSnapshots } from '../rabbitmq/brokerState';
-import { delayQueueTopology } from '../rabbitmq/delayQueues';
-import { type RedisClient, withRedis } from '../redis/client';
-import { findKeys } from '../redis/sampleKeys';
-import { MIN_OVERLAP_MS, signerOf } from '../redis/signingKeys';
-import { readTaskAt } from '../redis/taskRecord';
-import { queuesOf, registeredQueues, type RegisteredQueue } from '../queues/queues';
+import { ValidationError } from '../base/core/errors';
+import type { BrokerSettings } from '../base/domain/settings';
+import { DAY_MS } from '../base/core/time';
+import { readQueueSnapshots } from '../base/rabbitmq/brokerState';
+import { delayQueueTopology } from '../base/rabbitmq/delayQueues';
+import { type RedisClient, withRedis } from '../base/redis/client';
+import { findKeys } from '../base/redis/sampleKeys';
+import { MIN_OVERLAP_MS, signerOf } from '../base/redis/signingKeys';
+import { readTaskAt } from '../base/redis/taskRecord';
+import { queuesOf, registeredQueues, type RegisteredQueue } from '../engine/queues/queues';
 import {
   brokerIfConfigured,
   type Cell,

@@ -1,18 +1,18 @@
 import { type Command, Option } from 'commander';
 
-import { cancelOneTask, END_EXECUTIONS, outlastTimestamps } from '../actions/cancel';
-import type { Operator } from '../actions/operator';
-import { ValidationError } from '../core/errors';
-import { formatUsage, priceListWarning } from '../costs/format';
-import { formatOmission } from '../domain/result';
-import type { RedisClient } from '../redis/client';
-import { parseQueueId } from '../redis/keys';
-import { queueIdOfQueue, type RegisteredQueue, registeredQueues } from '../queues/queues';
-import type { CanceledByName, CancelQuery } from '../tasks/cancellations/cancelByName';
-import { STOP_WARNINGS } from '../tasks/executionStops';
-import { formatProgress } from '../tasks/taskProgress';
-import { formatConversation, type TaskReport, viewTask } from '../tasks/getTask';
-import type { HistoryEvent } from '../tasks/history';
+import { cancelOneTask, END_EXECUTIONS, outlastTimestamps } from '../operations/actions/cancel';
+import type { Operator } from '../operations/actions/operator';
+import { ValidationError } from '../base/core/errors';
+import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { formatOmission } from '../base/domain/result';
+import type { RedisClient } from '../base/redis/client';
+import { parseQueueId } from '../base/redis/keys';
+import { queueIdOfQueue, type RegisteredQueue, registeredQueues } from '../engine/queues/queues';
+import type { CanceledByName, CancelQuery } from '../engine/tasks/cancel/cancelByName';
+import { STOP_WARNINGS } from '../engine/tasks/cancel/stopRequests';
+import { formatProgress } from '../engine/tasks/records/taskProgress';
+import { formatConversation, type TaskReport, viewTask } from '../engine/tasks/lookup/getTask';
+import type { HistoryEvent } from '../engine/tasks/lookup/history';
 import {
   findMatches,
   interpretCancelName,
@@ -20,9 +20,9 @@ import {
   isKnown,
   locate,
   locateInEach,
-} from '../tasks/locate';
-import { REPLAYED, type ShownState, shownState } from '../tasks/replayed';
-import { WAITS } from '../tasks/status';
+} from '../engine/tasks/lookup/locate';
+import { REPLAYED, type ShownState, shownState } from '../engine/tasks/lookup/replayed';
+import { WAITS } from '../engine/tasks/records/status';
 import {
   type ActionFlags,
   byOption,

@@ -1,12 +1,19 @@
 import { type Command, InvalidArgumentError } from 'commander';
 
-import { counted, duration } from '../core/format';
-import { sleep } from '../core/retryWhileUnavailable';
-import { durationIn, numberIn } from '../core/values/numbers';
-import { formatUsage, priceListWarning } from '../costs/format';
-import { datedTextOf } from '../monitoring/problems/catalog';
-import { type Problem, ProblemFinder } from '../monitoring/problems/finder';
-import { describeBudget } from '../monitoring/problems/limits';
+import { counted, duration } from '../base/core/format';
+import { sleep } from '../base/core/retryWhileUnavailable';
+import { durationIn, numberIn } from '../base/core/values/numbers';
+import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { datedTextOf } from '../operations/monitoring/problems/catalog';
+import { type Problem, ProblemFinder } from '../operations/monitoring/problems/finder';
+import { describeBudget } from '../operations/monitoring/problems/limits';
+import {
+  QUEUE_COLUMN_ORDER,
+  QUEUE_COLUMNS,
+  queueCounts,
+  readTaskCounts,
+  type TaskCounts,
+} from '../operations/monitoring/queueCounts';
 import {
   collectSnapshot,
   type QueueSnapshot,
@@ -16,15 +23,8 @@ import {
   usedLimits,
   usesQueues,
   withDetails,
-} from '../monitoring/snapshot';
-import { queueStatus, rateLimitStatus } from '../monitoring/statusLabels';
-import {
-  QUEUE_COLUMN_ORDER,
-  QUEUE_COLUMNS,
-  queueCounts,
-  readTaskCounts,
-  type TaskCounts,
-} from '../tasks/lists/queueCounts';
+} from '../operations/monitoring/snapshot';
+import { queueStatus, rateLimitStatus } from '../operations/monitoring/statusLabels';
 import {
   type Cell,
   formatJson,

@@ -1,19 +1,19 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { canonicalize } from 'json-canonicalize';
 
-import { ValidationError } from '../core/errors';
-import type { Delays } from '../domain/names';
+import { ValidationError } from '../base/core/errors';
+import type { Delays } from '../base/domain/names';
 import {
   consumerSchema,
   DEFAULT_SPILL_LANES,
   MAX_SPILL_LANES,
   type TopologySettings,
-} from '../domain/settings';
-import { readSettings } from '../core/validation';
-import { sha256 } from '../core/json';
-import { lanePlan, plan } from '../rabbitmq/topology';
-import { withRedis } from '../redis/client';
-import { currentQueues, registeredQueues } from '../queues/queues';
+} from '../base/domain/settings';
+import { readSettings } from '../base/core/validation';
+import { sha256 } from '../base/core/json';
+import { lanePlan, plan } from '../base/rabbitmq/topology';
+import { withRedis } from '../base/redis/client';
+import { currentQueues, registeredQueues } from '../engine/queues/queues';
 import {
   formatJson,
   parseCount,

@@ -16,14 +16,14 @@ import {
 } from 'n8n-workflow';
 
 import { type Fields, fieldsIn } from '../../src/internal';
-import { interceptEmbeddings } from '../../nodes/internals/embeddingsModels';
-import type { BlockingCallback } from '../../nodes/internals/langchain';
-import { addCallback } from '../../nodes/internals/modelCallbacks';
-import { reuseOf } from '../../nodes/metering/chatModels/promptHashes';
-import { reuseOfEmbeddings } from '../../nodes/metering/embeddings/requests';
-import { adaptNodeTypes } from '../../nodes/metering/meterExecution';
-import { responderOf } from '../../nodes/metering/responders';
-import { cacheKeysOf, type Reuse } from '../../nodes/metering/reuse';
+import { interceptEmbeddings } from '../../nodes/lib/langchain/embeddingsModels';
+import type { BlockingCallback } from '../../nodes/lib/langchain/types';
+import { addCallback } from '../../nodes/lib/langchain/modelCallbacks';
+import { reuseOf } from '../../nodes/lib/metering/chatModels/promptHashes';
+import { reuseOfEmbeddings } from '../../nodes/lib/metering/embeddings/requests';
+import { adaptNodeTypes } from '../../nodes/lib/metering/meterExecution';
+import { responderOf } from '../../nodes/lib/metering/responders';
+import { cacheKeysOf, type Reuse } from '../../nodes/lib/metering/reuse';
 import type { LiveToken } from '../../src';
 import type { EmbeddingsModel } from './embeddingsModels';
 import { changesOf, type FieldChange, samplesOf, shownBy, usualValueOf } from './fieldSamples';

@@ -2,10 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 
 import type { IRun, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { fatalErrorOf } from '../../nodes/executions/failExecution';
-import type { MeteringPlan } from '../../nodes/executions/meteringPlan';
-import { embeddingsAdapter } from '../../nodes/metering/embeddings/adapter';
-import { ExecutionMeter } from '../../nodes/metering/executionMeter';
+import { fatalErrorOf } from '../../nodes/lib/executions/failExecution';
+import type { MeteringPlan } from '../../nodes/lib/executions/meteringPlan';
+import { embeddingsAdapter } from '../../nodes/lib/metering/embeddings/adapter';
+import { ExecutionMeter } from '../../nodes/lib/metering/executionMeter';
 import {
   type BudgetSettings,
   type LiveToken,
@@ -15,7 +15,7 @@ import {
   stopTask,
   withRedis,
 } from '../../src';
-import { reportUsageIn, type UsageReport } from '../../src/domain/usage';
+import { reportUsageIn, type UsageReport } from '../../src/base/domain/usage';
 import { dispatchAll } from '../support/engine/dispatchAll';
 import { type EmbeddingsServer, makeEmbeddings, startEmbeddingsServer } from './embeddingsModels';
 import { serve } from '../support/process/forked';

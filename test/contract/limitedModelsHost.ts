@@ -1,6 +1,6 @@
-import { providerOf } from '../../nodes/internals/modelIdentity';
-import { gateOwnRetries } from '../../nodes/internals/modelRetries';
-import { limitNameOf } from '../../nodes/internals/modelIdentity';
+import { providerOf } from '../../nodes/lib/langchain/modelIdentity';
+import { gateOwnRetries } from '../../nodes/lib/langchain/modelRetries';
+import { limitNameOf } from '../../nodes/lib/langchain/modelIdentity';
 import type { ProviderLimits } from '../../src';
 import { serve } from '../support/process/forked';
 import { WAYS, type Way } from './modelWays';

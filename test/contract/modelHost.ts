@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-import { brokerSchema, redisSchema } from '../../src/domain/settings';
+import { brokerSchema, redisSchema } from '../../src/base/domain/settings';
 import { type Forked, startForked } from '../support/process/forked';
 import { type Resources, startOwning } from '../support/process/owned';
 import { node24 } from '../support/process/programs';

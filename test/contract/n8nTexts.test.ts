@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { readRunError } from '../../nodes/executions/runError';
-import { N8N_TEXTS, type N8nText, wordingsOf } from '../../nodes/internals/n8nTexts';
-import { N8N_SERVICES, type N8nService } from '../../nodes/internals/services';
-import { classifyError, isServerUnavailable } from '../../src/domain/failures';
+import { readRunError } from '../../nodes/lib/executions/runError';
+import { N8N_TEXTS, type N8nText, wordingsOf } from '../../nodes/lib/n8nInternals/access/n8nTexts';
+import { N8N_SERVICES, type N8nService } from '../../nodes/lib/n8nInternals/access/services';
+import { classifyError, isServerUnavailable } from '../../src/base/failures/classify';
 import { runBesideN8n } from '../support/n8n/n8nProcess';
 
 /* Searches the code of the installed n8n, without starting it. `npm run test:matrix` does so for every n8n it tests. */
@@ -33,7 +33,7 @@ test('n8n has every text that the package recognises', () => {
     ...rest,
     texts: wordings.map((text) => text + continues),
   }));
-  expect(missing(wanted, 'nodes/internals/n8nTexts.ts')).toEqual([]);
+  expect(missing(wanted, 'nodes/lib/n8nInternals/access/n8nTexts.ts')).toEqual([]);
 });
 
 test('n8n has every service that the package loads', () => {
@@ -41,7 +41,7 @@ test('n8n has every service that the package loads', () => {
     ...service,
     texts: [`class ${name} `],
   }));
-  expect(missing(wanted, 'nodes/internals/services.ts')).toEqual([]);
+  expect(missing(wanted, 'nodes/lib/n8nInternals/access/services.ts')).toEqual([]);
 });
 
 test('a text or module that n8n lacks is reported, unless only a later n8n has it', () => {

@@ -1,8 +1,8 @@
-import { intercept } from '../../nodes/internals/interceptModel';
-import { providerOf } from '../../nodes/internals/modelIdentity';
-import { readRequest } from '../../nodes/metering/chatModels/estimate';
-import { observeResponse } from '../../nodes/metering/responseHeaders';
-import { DEFAULTS } from '../../nodes/metering/settings';
+import { intercept } from '../../nodes/lib/langchain/interceptModel';
+import { providerOf } from '../../nodes/lib/langchain/modelIdentity';
+import { readRequest } from '../../nodes/lib/metering/chatModels/estimate';
+import { observeResponse } from '../../nodes/lib/metering/responseHeaders';
+import { DEFAULTS } from '../../nodes/lib/metering/settings';
 import type { ModelRequest, OwnPrices, PricingOptions } from '../../src';
 import { type BilledResponse, startBillingServer } from '../support/llm/billedResponses';
 import { serve } from '../support/process/forked';

@@ -2,9 +2,9 @@ import type { IRun, ISupplyDataFunctions } from 'n8n-workflow';
 
 import { supplyModel } from '../../nodes/RateLimitedChatModel/supplyModel';
 import { type LiveToken, messageOf, readToken, stopTask, withRedis } from '../../src';
-import type { BrokerSettings, RedisSettings } from '../../src/domain/settings';
-import type { DeliveryItem } from '../../src/domain/host';
-import { usageIn } from '../../src/domain/usage';
+import type { BrokerSettings, RedisSettings } from '../../src/base/domain/settings';
+import type { DeliveryItem } from '../../src/base/domain/host';
+import { usageIn } from '../../src/base/domain/usage';
 import { swarmForm } from '../support/nodes/credentials';
 import { dispatchAll } from '../support/engine/dispatchAll';
 import { serve } from '../support/process/forked';

@@ -3,11 +3,11 @@ import { dirname, join, resolve } from 'node:path';
 
 import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
-import { referenceSchema } from '../../src/domain/reference';
+import { referenceSchema } from '../../src/base/domain/reference';
 import { anchorsIn, fencedBlocks } from '../support/data/markdown';
 import { PAGES, textOf } from '../support/data/pages';
-import { INTERNALS } from '../../nodes/internals/catalog';
-import { SUPPLEMENT, SUPPLEMENT_DATE } from '../../src/costs/priceSupplement';
+import { INTERNALS } from '../../nodes/lib/n8nInternals/access/catalog';
+import { SUPPLEMENT, SUPPLEMENT_DATE } from '../../src/llm/prices/priceSupplement';
 
 const ROOT = join(__dirname, '../..');
 const { scripts, name, version } = JSON.parse(textOf('package.json')) as {
@@ -132,7 +132,8 @@ test.each(['src', 'nodes', 'credentials', 'scripts', 'examples', 'test', 'bench'
 );
 
 test('the reference of formats explains every reason of a dead letter', () => {
-  const [, union = ''] = /export type Reason =([^;]+);/.exec(textOf('src/domain/task.ts')) ?? [];
+  const [, union = ''] =
+    /export type Reason =([^;]+);/.exec(textOf('src/base/domain/task.ts')) ?? [];
   const reasons = matchesIn(union, /'(\w+)'/g).map((reason) => `\`${reason}\``);
   const page = textOf('docs/reference/formats.md');
   expect(reasons.length).toBeGreaterThan(5);

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, sep } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 
 import { textOf } from '../support/data/pages';
 
@@ -15,52 +15,37 @@ const foldersIn = (path: string) =>
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name);
 
+const LOWER = 'imports-only-lower-levels';
+
 /** Each case: the importing file, its import, and the rule that the import violates. */
 const IMPORTS = [
-  ['src/tasks/down.ts', "import { value } from '../core/target';", undefined],
-  ['src/tasks/sibling.ts', "import { value } from './target';", undefined],
-  ['src/consumer/parent.ts', "import { value } from './setup/target';", undefined],
-  ['src/core/up.ts', "import { value } from '../tasks/target';", 'src-imports-only-lower-levels'],
-  [
-    'src/core/type.ts',
-    "import type { Type } from '../tasks/target';",
-    'src-imports-only-lower-levels',
-  ],
-  [
-    'src/core/inline.ts',
-    "type T = import('../tasks/target').Type;",
-    'src-imports-only-lower-levels',
-  ],
-  ['src/redis/peer.ts', "export * from '../rabbitmq/target';", 'src-imports-only-lower-levels'],
-  ['src/cli/entry.ts', "import { value } from '../target';", 'src-imports-only-lower-levels'],
-  ['src/fresh/user.ts', "import { value } from '../core/target';", 'src-folder-needs-a-level'],
-  [
-    'src/consumer/admission/peer.ts',
-    "import { value } from '../setup/target';",
-    'consumer-subfolders-are-independent',
-  ],
+  ['src/engine/groups/down.ts', "import { value } from '../../base/core/target';", undefined],
+  ['src/engine/groups/sibling.ts', "import { value } from './target';", undefined],
+  ['src/engine/consumer/parent.ts', "import { value } from './setup/target';", undefined],
+  ['src/base/core/up.ts', "import { value } from '../../engine/groups/target';", LOWER],
+  ['src/llm/prices/type.ts', "import type { Type } from '../../engine/groups/target';", LOWER],
+  ['src/engine/queues/inline.ts', "type T = import('../groups/target').Type;", LOWER],
+  ['src/base/redis/peer.ts', "export * from '../rabbitmq/target';", LOWER],
+  ['src/cli/entry.ts', "import { value } from '../target';", LOWER],
+  ['src/fresh/user.ts', "import { value } from '../base/core/target';", 'folder-needs-a-level'],
+  ['src/engine/fresh/user.ts', "import { value } from '../groups/target';", 'folder-needs-a-level'],
+  ['src/engine/consumer/admission/peer.ts', "import { value } from '../setup/target';", LOWER],
+  ['src/engine/consumer/session/child.ts', "import { value } from '../target';", LOWER],
   [
     'nodes/AgentSwarm/raw.ts',
-    "import { value } from '../internals/context';",
+    "import { value } from '../lib/n8nInternals/access/context';",
     'undeclared-properties-stay-in-the-adapter',
   ],
-  [
-    'nodes/shared/up.ts',
-    "import type { Type } from '../AgentSwarm/target';",
-    'nodes-imports-only-lower-levels',
-  ],
-  [
-    'nodes/AgentSwarmTrigger/peer.ts',
-    "import { value } from '../AgentSwarm/target';",
-    'nodes-imports-only-lower-levels',
-  ],
+  ['nodes/lib/forms/up.ts', "import type { Type } from '../../AgentSwarm/target';", LOWER],
+  ['nodes/AgentSwarmTrigger/peer.ts', "import { value } from '../AgentSwarm/target';", LOWER],
 ] as const;
 const TARGETS = [
   'src',
-  'src/core',
-  'src/tasks',
-  'src/rabbitmq',
-  'src/consumer/setup',
+  'src/base/core',
+  'src/base/rabbitmq',
+  'src/engine/groups',
+  'src/engine/consumer',
+  'src/engine/consumer/setup',
   'nodes/AgentSwarm',
 ];
 
@@ -74,7 +59,7 @@ test('lint rejects every import that does not point to a lower architectural lay
     for (const folder of TARGETS) {
       write(`${folder}/target.ts`, 'export const value = 1;\nexport type Type = number;\n');
     }
-    write('nodes/internals/context.ts', 'export const value = 1;\n');
+    write('nodes/lib/n8nInternals/access/context.ts', 'export const value = 1;\n');
     for (const [file, text] of IMPORTS) write(file, text);
     const program = join(ROOT, 'node_modules/dependency-cruiser/bin/dependency-cruise.mjs');
     const args = [program, '--config', join(ROOT, '.dependency-cruiser.mjs'), 'src', 'nodes'];
@@ -94,48 +79,63 @@ test('lint rejects every import that does not point to a lower architectural lay
   }
 });
 
+/** The folders in the tree of the architecture page, which indents each depth by two spaces. */
+function documentedFolders() {
+  const [, tree = ''] =
+    /```text\n([^`]+)```/.exec(textOf('docs/development/architecture.md')) ?? [];
+  const path: string[] = [];
+  return [...tree.matchAll(/^( *)(\w+)\/ /gm)].map(([, indent = '', name = '']) => {
+    path.splice(indent.length / 2, Infinity, name);
+    return path.join('/');
+  });
+}
+
 test.each(Object.entries(LEVELS))(
-  'docs/development/architecture.md lists the same layers for %s as the lint configuration',
+  'the architecture page lists the subfolders of %s in the order that lint enforces',
   (root, levels) => {
-    const [, section = ''] = textOf('docs/development/architecture.md').split(
-      `| folders in \`${root}\``,
-    );
-    const [table = ''] = section.split('\n\n');
-    const shown = [...table.matchAll(/^\| (\d+) +\|([^|]+)\|/gm)].map(([, level, folders = '']) => [
-      Number(level),
-      folders.match(/(?<=`)\w+(?=`)/g),
-    ]);
-    expect(shown.reverse()).toEqual(levels.map((folders, index) => [index + 1, folders]));
+    const shown = documentedFolders().filter((folder) => dirname(folder) === root);
+    expect(shown.map((folder) => basename(folder))).toEqual(levels.flat());
     expect(foldersIn(root).sort()).toEqual(levels.flat().sort());
   },
 );
 
 test.each([
-  ['test/unit', 'src', ['nodes', 'credentials', 'examples']],
-  ['test/unit/nodes', 'nodes', []],
-  ['test/integration', 'src', ['nodes', 'faults', 'guarantees', 'install', 'security', 'upgrade']],
-])(
-  'the subfolders of the test folder %s mirror those of the source folder %s',
-  (tests, source, others) => {
-    expect([...foldersIn(source), ...others]).toEqual(expect.arrayContaining(foldersIn(tests)));
-  },
-);
+  ['unit', ['examples']],
+  [
+    'integration',
+    ['faults', 'guarantees', 'install', 'security', 'upgrade', 'engine/consumer/crashes'],
+  ],
+])('the folders of the %s tests mirror those of the source', (level, others) => {
+  const withoutSource = (path: string): string[] =>
+    foldersIn(join('test', level, path)).flatMap((name) => {
+      const folder = join(path, name);
+      const hasSource = ['src', '.'].some((root) => existsSync(join(ROOT, root, folder)));
+      return hasSource && !others.includes(folder) ? withoutSource(folder) : folder;
+    });
+  expect(withoutSource('').sort()).toEqual(others.toSorted());
+});
+
+/** Returns whether the levels allow one folder to use another. */
+function mayUse(from: string, to: string): boolean {
+  const [user, used] = [from.split('/'), to.split('/')];
+  const depth = user.findIndex((name, at) => name !== used[at]);
+  const levels = LEVELS[user.slice(0, depth).join('/')] ?? [];
+  const levelOf = (name = '') => levels.findIndex((level) => level.includes(name));
+  return from === to || (depth >= 0 && levelOf(used[depth]) < levelOf(user[depth]));
+}
 
 test('a Lua script includes only files of its own folder and of lower levels', () => {
-  const levelOf = (folder: string) =>
-    LEVELS.src?.findIndex((level) => level.includes(folder)) ?? -1;
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' });
   const includes = files
     .filter((file) => file.endsWith('.lua'))
     .flatMap((file) =>
-      [...textOf(`src/${file}`).matchAll(/^-- include (\w+)\//gm)].map(([, to = '']) => ({
+      [...textOf(`src/${file}`).matchAll(/^-- include (.+)$/gm)].map(([, included = '']) => ({
         file,
-        from: file.split(sep)[0] ?? '',
-        to,
+        from: `src/${file.replace(/\/lua\/.*/, '')}`,
+        to: `src/${dirname(included)}`,
       })),
     );
   expect(includes.length).toBeGreaterThan(100);
-  expect(includes.filter(({ from, to }) => from !== to && levelOf(to) >= levelOf(from))).toEqual(
-    [],
-  );
+  expect(includes.filter(({ from, to }) => !mayUse(from, to))).toEqual([]);
+  expect(mayUse('src/engine/tasks/records', 'src/engine/tasks/lifecycle')).toBe(false);
 });

@@ -22,7 +22,12 @@ const CASES = [
   ['a linear pattern built from constants', 'text.match(new RegExp(`^${SPACES}$`))', undefined],
 ] as const;
 
-const FILES = ['src/core/a.ts', 'src/server/a.tsx', 'nodes/shared/a.ts', 'credentials/a.ts'];
+const FILES = [
+  'src/base/core/a.ts',
+  'src/server/a.tsx',
+  'nodes/lib/forms/a.ts',
+  'credentials/a.ts',
+];
 
 const SOURCE = [
   String.raw`const SPACES = '\\s+'; declare const text: string;`,

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { VERSIONS } from '../../nodes/shared/versions';
+import { VERSIONS } from '../../nodes/lib/forms/versions';
 import { schemaVersionOf } from '../support/nodes/nodeVersions';
 import { listFolder } from '../support/data/repositoryFiles';
 
@@ -140,18 +140,18 @@ describe('the package', () => {
       [
         'activation/newLeader',
         'executions/meteringPlan',
-        ...[
-          'context',
-          'environment',
-          'executionRecord',
-          'lifecycle',
-          'publication',
-          'services',
-          'withExecute',
-        ].map((name) => `internals/${name}`),
         'metering/callerMeters',
         'metering/everyExecution',
-      ].map((name) => `dist/nodes/${name}.js`),
+        ...[
+          'access/context',
+          'access/environment',
+          'access/services',
+          'access/withExecute',
+          'instance/publication',
+          'otherExecutions/executionRecord',
+          'runningExecution/lifecycle',
+        ].map((name) => `n8nInternals/${name}`),
+      ].map((name) => `dist/nodes/lib/${name}.js`),
     );
     const written = ['known', 'types'].flatMap((folder) =>
       ['credentials', 'nodes'].map((kind) => `dist/${folder}/${kind}.json`),

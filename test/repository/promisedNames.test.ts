@@ -10,11 +10,11 @@ const EXPORTS = 'exports to programs';
 
 const WHAT_TO_DO = `Saved workflows, queued messages, Redis keys, dashboards and clients depend on these names and defaults.
 Restore each removed name (-), or keep reading it as well and announce the change in CHANGELOG.md.
-A node's default or behaviour may change only in a new node version: see nodes/shared/versions.ts.
+A node's default or behaviour may change only in a new node version: see nodes/lib/forms/versions.ts.
 Added names (+) are fine. To regenerate the list: AGENT_SWARM_WRITE=1 npm run test:repository -- promisedNames`;
 
 const FROZEN = `The public API is frozen, and regenerating the list does not change that.
-Export a new name from src/internal.ts instead of src/index.ts, and keep a removed name in src/compat/api.ts.
+Export a new name from src/internal.ts instead of src/index.ts, and keep a removed name in src/compat.ts.
 If an exported class needs other members, keep its released members in a wrapper there.`;
 
 const promised = () => JSON.parse(readFileSync(FILE, 'utf8')) as Names;
@@ -25,9 +25,16 @@ const exportedNames = (names: Names) =>
     (line) => /^(type \w+$|class \w+\.\w+|\w+(?=:))/.exec(line)?.[0] ?? [],
   );
 
-/** Sorts each union of strings, because the compiler prints them in the order in which it first met them. */
+/** Sorts each union of strings or of flat objects, because the compiler prints them in the order in which it met them. */
 const sortUnions = (line: string) =>
-  line.replace(/"\w+"( \| "\w+")+/g, (union) => union.split(' | ').sort().join(' | '));
+  line
+    .replace(/"\w+"( \| "\w+")+/g, (union) => union.split(' | ').sort().join(' | '))
+    .replace(/\{[^{}]*\}( \| \{[^{}]*\})+/g, (union) =>
+      union
+        .split(/(?<=\}) \| /)
+        .sort()
+        .join(' | '),
+    );
 
 function failOnDifference(before: string[], after: string[], advice: string): void {
   const gone = before.filter((line) => !after.includes(line)).map((line) => `- ${line}`);

@@ -1,8 +1,8 @@
-import { loadPricing } from '../../src/costs/pricing';
-import { providerNamed } from '../../src/domain/providers/lookup';
-import type { Provider } from '../../src/domain/providers/provider';
-import { PROVIDERS } from '../../src/domain/providers/table';
-import { DOLLAR } from '../../src/domain/usage';
+import { DOLLAR } from '../../src/base/domain/usage';
+import { loadPricing } from '../../src/llm/prices/pricing';
+import { providerNamed } from '../../src/llm/providers/lookup';
+import type { Provider } from '../../src/llm/providers/provider';
+import { PROVIDERS } from '../../src/llm/providers/table';
 import { textOf } from '../support/data/pages';
 
 const guide = textOf('docs/guides/providers.md');

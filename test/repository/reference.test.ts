@@ -11,8 +11,8 @@ import { AgentSwarmApi } from '../../credentials/AgentSwarmApi.credentials';
 import { agentSwarmDescription } from '../../nodes/AgentSwarm/description';
 import { NODE_PAGES } from '../../scripts/docs/nodes/nodePages';
 import { agentSwarm } from '../../src/cli/program';
-import { PROBLEMS } from '../../src/monitoring/problems/catalog';
-import { intakeSchema } from '../../src/server/intakeSettings';
+import { PROBLEMS } from '../../src/operations/monitoring/problems/catalog';
+import { intakeSchema } from '../../src/server/intake/intakeSettings';
 import { fencedBlocks, sectionOf } from '../support/data/markdown';
 import { NODE_TYPES } from '../support/nodes/nodeTypes';
 import { PAGES, textOf } from '../support/data/pages';
@@ -183,9 +183,8 @@ describe('the HTTP API reference', () => {
   const page = textOf('docs/reference/http-api.md');
 
   test('lists exactly the routes that the server has outside the dashboard', () => {
-    const registered = sourceOf('src/server', false).matchAll(
-      /\.(get|post|put|patch|delete|all)\(\s*'(\/[^']*)'/g,
-    );
+    const source = sourceOf('src/server', false) + sourceOf('src/server/intake');
+    const registered = source.matchAll(/\.(get|post|put|patch|delete|all)\(\s*'(\/[^']*)'/g);
     const routes = [...registered].map(
       ([, method = '', path = '']) => `${method.toUpperCase()} ${path.replace(/:(\w+)/g, '{$1}')}`,
     );

@@ -1,6 +1,6 @@
 import type { INodeProperties, NodePropertyTypes } from 'n8n-workflow';
 
-import { AMOUNTS } from '../../../nodes/shared/rateLimitFields';
+import { AMOUNTS } from '../../../nodes/lib/forms/rateLimitFields';
 import { code } from '../markdown';
 import { choicesOf, type FormField } from './formFields';
 

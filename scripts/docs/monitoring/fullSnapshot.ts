@@ -1,5 +1,5 @@
-import { rateLimitSchema } from '../../../src/domain/rateLimits';
-import type { Snapshot } from '../../../src/monitoring/snapshot';
+import { rateLimitSchema } from '../../../src/base/domain/rateLimits';
+import type { Snapshot } from '../../../src/operations/monitoring/snapshot';
 
 const up = { ok: true } as const;
 const queue = { queue: 'documents', vhost: '/' };

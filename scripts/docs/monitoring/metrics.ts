@@ -1,5 +1,5 @@
-import { metricsText } from '../../../src/monitoring/metrics';
-import { PROBLEMS } from '../../../src/monitoring/problems/catalog';
+import { metricsText } from '../../../src/operations/monitoring/metrics';
+import { PROBLEMS } from '../../../src/operations/monitoring/problems/catalog';
 import { withGenerated } from '../generatedPart';
 import { code, sentence, table } from '../markdown';
 import { FULL_SNAPSHOT } from './fullSnapshot';

@@ -1,4 +1,4 @@
-import { PROBLEM_TYPES, PROBLEMS } from '../../../src/monitoring/problems/catalog';
+import { PROBLEM_TYPES, PROBLEMS } from '../../../src/operations/monitoring/problems/catalog';
 import { withGenerated } from '../generatedPart';
 import { code, table } from '../markdown';
 

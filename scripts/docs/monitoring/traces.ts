@@ -1,7 +1,7 @@
 import { type Meter, type MetricOptions, metrics } from '@opentelemetry/api';
 
-import { ATTRIBUTE, OWN } from '../../../src/telemetry/attributes';
-import { instruments } from '../../../src/telemetry/instruments';
+import { ATTRIBUTE, OWN } from '../../../src/base/telemetry/attributes';
+import { instruments } from '../../../src/base/telemetry/instruments';
 import { withGenerated } from '../generatedPart';
 import { blocks, code, table } from '../markdown';
 

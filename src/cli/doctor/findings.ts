@@ -1,5 +1,5 @@
-import type { Wording } from '../../domain/wording';
-import { datedTextOf } from '../../monitoring/problems/catalog';
+import type { Wording } from '../../base/domain/wording';
+import { datedTextOf } from '../../operations/monitoring/problems/catalog';
 
 export const LEVELS = ['problem', 'warning', 'unknown', 'ok'] as const;
 

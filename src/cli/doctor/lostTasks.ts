@@ -1,11 +1,11 @@
-import { RejectedError } from '../../core/errors';
-import type { BrokerSettings } from '../../domain/settings';
-import { readQueueSnapshots } from '../../rabbitmq/brokerState';
-import type { RedisClient } from '../../redis/client';
-import { findKeys } from '../../redis/sampleKeys';
-import { readTaskAt } from '../../redis/taskRecord';
-import { queuesOf, type RegisteredQueue } from '../../queues/queues';
-import { readQueueState } from '../../queues/queueState';
+import { RejectedError } from '../../base/core/errors';
+import type { BrokerSettings } from '../../base/domain/settings';
+import { readQueueSnapshots } from '../../base/rabbitmq/brokerState';
+import type { RedisClient } from '../../base/redis/client';
+import { findKeys } from '../../base/redis/sampleKeys';
+import { readTaskAt } from '../../base/redis/taskRecord';
+import { queuesOf, type RegisteredQueue } from '../../engine/queues/queues';
+import { readQueueState } from '../../engine/queues/queueState';
 import { type Finding, Findings } from './findings';
 
 /** A task's message is presumed lost if it is overdue by this many ms and is not waiting in its queue. */

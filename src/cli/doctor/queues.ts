@@ -1,14 +1,14 @@
-import { checkProblems } from '../../monitoring/problems/catalog';
-import { DEFAULT_THRESHOLDS } from '../../monitoring/problems/thresholds';
-import { type QueueSnapshot, type Snapshot, waitingIn } from '../../monitoring/snapshot';
-import { SHARED_HINT } from '../../queues/queueWorkflows';
-import type { RedisClient } from '../../redis/client';
+import type { RedisClient } from '../../base/redis/client';
+import { SHARED_HINT } from '../../engine/queues/queueWorkflows';
+import { checkProblems } from '../../operations/monitoring/problems/catalog';
+import { DEFAULT_THRESHOLDS } from '../../operations/monitoring/problems/thresholds';
 import {
   QUEUE_COLUMN_ORDER,
   QUEUE_COLUMNS,
   queueCounts,
   readTaskCounts,
-} from '../../tasks/lists/queueCounts';
+} from '../../operations/monitoring/queueCounts';
+import { type QueueSnapshot, type Snapshot, waitingIn } from '../../operations/monitoring/snapshot';
 import { type Finding, Findings, type Level } from './findings';
 
 /** Reports what the snapshot shows about each queue. */

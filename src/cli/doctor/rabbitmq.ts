@@ -1,14 +1,18 @@
 import { canonicalize } from 'json-canonicalize';
 
-import { consumerTimeout } from '../../consumer/setup/registeredSettings';
-import { formatError, ValidationError } from '../../core/errors';
-import { UNDELIVERABLE } from '../../domain/names';
-import type { BrokerSettings } from '../../domain/settings';
-import type { QueueSnapshot } from '../../monitoring/snapshot';
-import { type BrokerSnapshot, readQueueSnapshots } from '../../rabbitmq/brokerState';
-import { checkManagement } from '../../rabbitmq/check';
-import { ManagementApi, type QueueSettings, type Topology } from '../../rabbitmq/managementApi';
-import { queuesOf, type RegisteredQueue, spillLanesOf } from '../../queues/queues';
+import { consumerTimeout } from '../../engine/consumer/setup/registeredSettings';
+import { formatError, ValidationError } from '../../base/core/errors';
+import { UNDELIVERABLE } from '../../base/domain/names';
+import type { BrokerSettings } from '../../base/domain/settings';
+import type { QueueSnapshot } from '../../operations/monitoring/snapshot';
+import { type BrokerSnapshot, readQueueSnapshots } from '../../base/rabbitmq/brokerState';
+import { checkManagement } from '../../base/rabbitmq/check';
+import {
+  ManagementApi,
+  type QueueSettings,
+  type Topology,
+} from '../../base/rabbitmq/managementApi';
+import { queuesOf, type RegisteredQueue, spillLanesOf } from '../../engine/queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
 import { type Finding, Findings, type Level } from './findings';

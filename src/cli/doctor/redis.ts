@@ -1,16 +1,16 @@
-import { RejectedError } from '../../core/errors';
-import { type Advice, adviceOf } from '../../domain/advice';
-import { deadQueueOf } from '../../domain/names';
-import type { BrokerSettings } from '../../domain/settings';
-import { DAY_MS } from '../../core/time';
-import { browseWhole } from '../../deadLetters/browse';
-import type { DeadLetter, DeadLetterQueue } from '../../deadLetters/deadLetter';
-import { claimId, claimsIn, isClaim } from '../../messages/claims';
-import { MAX_SHARE } from '../../payloads/payloads';
-import { readServerInfoOfEach, type ServerInfo } from '../../redis/check';
-import type { RedisClient } from '../../redis/client';
-import { sampleKeys } from '../../redis/sampleKeys';
-import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../queues/queues';
+import { RejectedError } from '../../base/core/errors';
+import { type Advice, adviceOf } from '../../base/domain/advice';
+import { deadQueueOf } from '../../base/domain/names';
+import type { BrokerSettings } from '../../base/domain/settings';
+import { DAY_MS } from '../../base/core/time';
+import { browseWhole } from '../../engine/deadLetters/browse';
+import type { DeadLetter, DeadLetterQueue } from '../../engine/deadLetters/deadLetter';
+import { claimId, claimsIn, isClaim } from '../../base/messages/claims';
+import { MAX_SHARE } from '../../engine/payloads/payloads';
+import { readServerInfoOfEach, type ServerInfo } from '../../base/redis/check';
+import type { RedisClient } from '../../base/redis/client';
+import { sampleKeys } from '../../base/redis/sampleKeys';
+import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../engine/queues/queues';
 import { type Finding, Findings } from './findings';
 
 /**

@@ -1,4 +1,4 @@
-import { counted } from '../../core/format';
+import { counted } from '../../base/core/format';
 import { formatLines } from '../options';
 import { type Finding, LEVELS } from './findings';
 

@@ -1,7 +1,7 @@
-import type { BrokerSettings } from '../../domain/settings';
-import { listNames } from '../../queues/missingTopology';
-import { configuredSpillLanesOf, type RegisteredQueue } from '../../queues/queues';
-import { readQueueSnapshots } from '../../rabbitmq/brokerState';
+import type { BrokerSettings } from '../../base/domain/settings';
+import { readQueueSnapshots } from '../../base/rabbitmq/brokerState';
+import { listNames } from '../../engine/queues/missingTopology';
+import { configuredSpillLanesOf, type RegisteredQueue } from '../../engine/queues/queues';
 import { type Finding, Findings } from './findings';
 
 /**

@@ -1,9 +1,14 @@
-import { formatUsage, priceListWarning } from '../../costs/format';
-import type { Problem } from '../../monitoring/problems/finder';
-import { describeBudget } from '../../monitoring/problems/limits';
-import { BUDGET_SHARE, fullestLimit, hasUsage, type Snapshot } from '../../monitoring/snapshot';
-import { rateLimitStatus } from '../../monitoring/statusLabels';
-import { UNITS } from '../../rateLimiter/describeLimits';
+import { formatUsage, priceListWarning } from '../../llm/costReports/format';
+import { UNITS } from '../../llm/rateLimiter/describeLimits';
+import type { Problem } from '../../operations/monitoring/problems/finder';
+import { describeBudget } from '../../operations/monitoring/problems/limits';
+import {
+  BUDGET_SHARE,
+  fullestLimit,
+  hasUsage,
+  type Snapshot,
+} from '../../operations/monitoring/snapshot';
+import { rateLimitStatus } from '../../operations/monitoring/statusLabels';
 import { type Finding, Findings } from './findings';
 
 /** Reports the costs, budgets and rate limits of an installation that uses only Redis. */

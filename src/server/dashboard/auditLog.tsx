@@ -1,4 +1,4 @@
-import { type Act, type AuditEntry, readAuditLog } from '../../actions/auditLog';
+import { type Act, type AuditEntry, readAuditLog } from '../../operations/actions/auditLog';
 import type { App, Dashboard } from './dashboard';
 import { offsetOf } from './forms';
 import { Empty } from './ui/cards';

@@ -2,12 +2,12 @@ import type { Context, Hono, MiddlewareHandler } from 'hono';
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
 import { html } from 'hono/html';
 
-import { Operator } from '../../actions/operator';
-import { RejectedError } from '../../core/errors';
-import { shorten } from '../../core/text';
-import type { BrokerSettings, RedisSettings } from '../../domain/settings';
-import { queuesIn, type RegisteredQueue, registeredQueue } from '../../queues/queues';
-import { type WithRedis, withRedisOf } from '../../redis/client';
+import { RejectedError } from '../../base/core/errors';
+import { shorten } from '../../base/core/text';
+import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
+import { type WithRedis, withRedisOf } from '../../base/redis/client';
+import { queuesIn, type RegisteredQueue, registeredQueue } from '../../engine/queues/queues';
+import { Operator } from '../../operations/actions/operator';
 import { urlOf } from './forms';
 import { BareFrame, Frame, type Notice, type Screen } from './frame';
 import { observe } from './observation';

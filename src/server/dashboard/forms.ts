@@ -1,7 +1,7 @@
 import type { Context } from 'hono';
 
-import { ValidationError } from '../../core/errors';
-import { truncate } from '../../core/text';
+import { ValidationError } from '../../base/core/errors';
+import { truncate } from '../../base/core/text';
 import { PAGE_SIZE } from './ui/pager';
 
 export type Fields = Readonly<Partial<Record<string, string>>>;

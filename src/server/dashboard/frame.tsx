@@ -1,8 +1,8 @@
 import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
-import { figure } from '../../core/format';
-import { shorten } from '../../core/text';
-import { currentTime } from '../../core/time';
+import { figure } from '../../base/core/format';
+import { shorten } from '../../base/core/text';
+import { currentTime } from '../../base/core/time';
 import type { User } from './session';
 import { deadLetterTotal } from './taskCounts';
 import { Callout } from './ui/cards';

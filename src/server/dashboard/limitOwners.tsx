@@ -1,11 +1,11 @@
 import type { FC } from 'hono/jsx';
 
-import { removeLimits } from '../../actions/rateLimits';
-import { RejectedError } from '../../core/errors';
-import type { LimitsOwner, OwnedLimits } from '../../domain/limitOwners';
-import { modelOf, type RateLimitSnapshot } from '../../monitoring/snapshot';
-import { describeLimits } from '../../rateLimiter/describeLimits';
-import { RateLimits } from '../../rateLimiter/rateLimits';
+import { RejectedError } from '../../base/core/errors';
+import { describeLimits } from '../../llm/rateLimiter/describeLimits';
+import type { LimitsOwner, OwnedLimits } from '../../llm/rateLimiter/limitOwners';
+import { RateLimits } from '../../llm/rateLimiter/rateLimits';
+import { removeLimits } from '../../operations/actions/rateLimits';
+import { modelOf, type RateLimitSnapshot } from '../../operations/monitoring/snapshot';
 import type { App, Dashboard } from './dashboard';
 import { readForm, RELOAD } from './forms';
 import { Card } from './ui/cards';

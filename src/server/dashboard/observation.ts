@@ -1,19 +1,19 @@
-import { browseForDisplay } from '../../deadLetters/browse';
-import type { BrokerSettings, RedisSettings } from '../../domain/settings';
-import { type QueueMinutes, readQueueMinutes } from '../../monitoring/minutes';
-import type { DeadLetterScan } from '../../monitoring/problems/kind';
+import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
+import { type RedisClient, withRedisOf } from '../../base/redis/client';
+import { browseForDisplay } from '../../engine/deadLetters/browse';
+import { registeredQueues } from '../../engine/queues/queues';
+import { listTasks } from '../../engine/tasks/lists/listTasks';
+import type { TaskRow } from '../../engine/tasks/lists/taskRow';
+import { type QueueMinutes, readQueueMinutes } from '../../operations/monitoring/minutes';
+import type { DeadLetterScan } from '../../operations/monitoring/problems/kind';
+import { readTaskCounts, type TaskCounts } from '../../operations/monitoring/queueCounts';
 import {
   collectSnapshot,
   type QueueSnapshot,
   type Snapshot,
   withDetails,
-} from '../../monitoring/snapshot';
-import { registeredQueues } from '../../queues/queues';
-import { type RedisClient, withRedisOf } from '../../redis/client';
-import { countRunningSwarms } from '../../swarms/lookup';
-import { listTasks } from '../../tasks/lists/listTasks';
-import { readTaskCounts, type TaskCounts } from '../../tasks/lists/queueCounts';
-import type { TaskRow } from '../../tasks/lists/taskRow';
+} from '../../operations/monitoring/snapshot';
+import { countRunningSwarms } from '../../operations/swarmTree/lookup';
 import { type DeadSubtask, readTooLate, subtasksAmong } from './deadLetters/tooLate';
 
 interface DeadLetterCauses extends DeadLetterScan {

@@ -1,7 +1,7 @@
-import { pauseQueueAs, resumeQueueAs } from '../../actions/queues';
-import { controlRateLimit } from '../../actions/rateLimits';
-import { RejectedError } from '../../core/errors';
-import { modelOf } from '../../monitoring/snapshot';
+import { RejectedError } from '../../base/core/errors';
+import { pauseQueueAs, resumeQueueAs } from '../../operations/actions/queues';
+import { controlRateLimit } from '../../operations/actions/rateLimits';
+import { modelOf } from '../../operations/monitoring/snapshot';
 import type { App, Dashboard } from './dashboard';
 import { backOf, readForm, RELOAD } from './forms';
 

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from 'node:net';
 
-import { ValidationError } from '../../core/errors';
+import { ValidationError } from '../../base/core/errors';
 
 /** Settings for authentication by a reverse proxy. */
 export interface SignIn {

@@ -1,16 +1,20 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
-import { compact, figure, sum } from '../../core/format';
-import { lowest } from '../../core/values/numbers';
-import type { LimitedAmount } from '../../domain/reportedLimits';
-import { type RateLimitMinutes, readRateLimitMinutes } from '../../monitoring/minutes';
-import { BUDGET_SHARE, fullestLimit, type RateLimitSnapshot } from '../../monitoring/snapshot';
-import { rateLimitStatus, recentRequests } from '../../monitoring/statusLabels';
-import { UNITS } from '../../rateLimiter/describeLimits';
+import { compact, figure, sum } from '../../base/core/format';
+import { lowest } from '../../base/core/values/numbers';
+import type { LimitedAmount } from '../../base/domain/reportedLimits';
+import { UNITS } from '../../llm/rateLimiter/describeLimits';
+import { type RateLimitMinutes, readRateLimitMinutes } from '../../operations/monitoring/minutes';
+import {
+  BUDGET_SHARE,
+  fullestLimit,
+  type RateLimitSnapshot,
+} from '../../operations/monitoring/snapshot';
+import { rateLimitStatus, recentRequests } from '../../operations/monitoring/statusLabels';
 import type { App, Dashboard } from './dashboard';
 import { LimitsCard, readOwners, removeLimitsRoutes } from './limitOwners';
 import { HourPicker, hoursOf, refreshFor, UsageChart } from './overview/charts';
-import { Problems } from './overview/problemList';
+import { Problems } from './problemList';
 import { Empty, Note } from './ui/cards';
 import { Meter } from './ui/charts';
 import { PauseButton } from './ui/controls';

@@ -5,8 +5,13 @@ import { etag } from 'hono/etag';
 import { HTTPException } from 'hono/http-exception';
 import { secureHeaders } from 'hono/secure-headers';
 
-import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
-import type { BrokerSettings, RedisSettings } from '../../domain/settings';
+import {
+  formatError,
+  isAgentSwarmError,
+  RejectedError,
+  ValidationError,
+} from '../../base/core/errors';
+import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { SCRIPT, STYLE } from './assets';
 import { auditLogRoutes } from './auditLog';
 import { costRoutes } from './costs/routes';

@@ -5,9 +5,9 @@ import { getConnInfo } from '@hono/node-server/conninfo';
 import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
-import { sha256 } from '../../core/json';
-import { setNewest } from '../../core/maps';
-import { truncate } from '../../core/text';
+import { sha256 } from '../../base/core/json';
+import { setNewest } from '../../base/core/maps';
+import { truncate } from '../../base/core/text';
 import { familyOf, readProxies, type SignIn } from './proxies';
 
 /** A logged-in dashboard user. */

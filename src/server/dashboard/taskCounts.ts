@@ -1,5 +1,5 @@
-import { sum } from '../../core/format';
-import type { QueueSnapshot } from '../../monitoring/snapshot';
+import { sum } from '../../base/core/format';
+import type { QueueSnapshot } from '../../operations/monitoring/snapshot';
 
 /** Sums a value over queues. Returns undefined if the value is unknown for any queue that still exists. */
 export function totalOf(

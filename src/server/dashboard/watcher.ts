@@ -1,6 +1,6 @@
-import { UnavailableError } from '../../core/errors';
-import { sleep } from '../../core/retryWhileUnavailable';
-import { type Problem, ProblemFinder } from '../../monitoring/problems/finder';
+import { UnavailableError } from '../../base/core/errors';
+import { sleep } from '../../base/core/retryWhileUnavailable';
+import { type Problem, ProblemFinder } from '../../operations/monitoring/problems/finder';
 import type { Observation } from './observation';
 
 export interface Status extends Observation {

@@ -1,7 +1,7 @@
 import axe from 'axe-core';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 
-import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
+import { brokerSchema, type BrokerSettings } from '../../../src/base/domain/settings';
 import { startServer, type Server } from '../../../src/server/server';
 import { type Scene, startScene } from '../../support/engine/dashboardScene';
 import { launchBrowser } from '../../support/browser/editor';

@@ -2,7 +2,7 @@ import type { Page } from 'playwright-core';
 
 import { OPERATIONS } from '../../../nodes/AgentSwarm/operations';
 import { withRedis } from '../../../src';
-import { readCurrentBudgets } from '../../../src/costs/today';
+import { readCurrentBudgets } from '../../../src/llm/costReports/today';
 import { openEditor, type Editor } from '../../support/browser/editor';
 import type { WorkflowDraft } from '../../support/n8n/n8nRecords';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';

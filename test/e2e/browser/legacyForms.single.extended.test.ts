@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 import { type INode, type INodeTypeDescription, NodeHelpers } from 'n8n-workflow';
 
-import { LEGACY_VERSIONS } from '../../../nodes/shared/versions';
+import { LEGACY_VERSIONS } from '../../../nodes/lib/forms/versions';
 import { type Editor, openEditor } from '../../support/browser/editor';
 import type { SavedWorkflow, WorkflowDraft } from '../../support/n8n/n8nRecords';
 import { triggerParameters } from '../../support/nodes/nodeParameters';

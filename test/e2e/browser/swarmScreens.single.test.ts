@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 
-import { brokerSchema } from '../../../src/domain/settings';
+import { brokerSchema } from '../../../src/base/domain/settings';
 import { type Server, startServer } from '../../../src/server/server';
 import { launchBrowser } from '../../support/browser/editor';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { runtimePackages } from '../../../scripts/docs/runtimePackages';
-import { messageOf } from '../../../src/core/errors';
+import { messageOf } from '../../../src/base/core/errors';
 import { buildImage } from '../../support/compose/image';
 import type { N8nHost } from '../../support/n8n/n8n';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';

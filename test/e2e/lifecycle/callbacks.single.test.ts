@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { personalise, readExample } from '../../../scripts/demo/workflows';
-import { brokerSchema } from '../../../src/domain/settings';
+import { brokerSchema } from '../../../src/base/domain/settings';
 import { cancelTask } from '../../../src';
-import { withRedis } from '../../../src/redis/client';
+import { withRedis } from '../../../src/base/redis/client';
 import { startServer } from '../../../src/server/server';
-import { queueIdOfQueue } from '../../../src/queues/queues';
+import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import { apiKeyOf, postAs } from '../../support/clients/apiClients';
 import { startChild } from '../../support/process/childProcess';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';

@@ -1,6 +1,6 @@
 /**
  * Preloaded into a real n8n to simulate a future version whose internal APIs have changed. For a workflow named
- * "without <id>", the internal API with that ID is unavailable. The IDs are listed in nodes/internals/catalog.ts. Other
+ * "without <id>", the internal API with that ID is unavailable. The IDs are listed in nodes/lib/n8nInternals/access/catalog.ts. Other
  * workflows run as usual.
  */
 const Module = require('node:module');

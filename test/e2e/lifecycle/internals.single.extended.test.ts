@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-import type { InternalId } from '../../../nodes/internals/catalog';
+import type { InternalId } from '../../../nodes/lib/n8nInternals/access/catalog';
 import { brokerSchema } from '../../../src';
 import type { Finding } from '../../../src/cli/doctor/findings';
 import { startServer } from '../../../src/server/server';

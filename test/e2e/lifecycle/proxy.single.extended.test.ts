@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
 import { withRedis } from '../../../src';
-import { readResumeProblem } from '../../../src/monitoring/resumeHealth';
+import { readResumeProblem } from '../../../src/engine/groups/resumeHealth';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import { type Receiver, startReceiver } from '../../support/mocks/receiver';
 import { ACTION } from '../../support/n8n/swarmWorld';

@@ -1,6 +1,6 @@
 import { EventEmitter, once } from 'node:events';
 
-import { VERSIONS } from '../../../nodes/shared/versions';
+import { VERSIONS } from '../../../nodes/lib/forms/versions';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import { type LlmRequest, type Provider, startProvider } from '../../support/llm/provider';
 import { KEEP_COMPLETED_JOBS } from '../../support/n8n/sharedN8n';

@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { readStartFailures } from '../../../src/queues/startFailures';
-import { withRedis } from '../../../src/redis/client';
+import { readStartFailures } from '../../../src/engine/queues/startFailures';
+import { withRedis } from '../../../src/base/redis/client';
 import { type FaultProxy, startFaultProxy } from '../../support/network/faultProxy';
 import type { PublicationStatus, SavedWorkflow } from '../../support/n8n/n8nRecords';
 import { atVersion } from '../../support/nodes/nodeParameters';

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-import { readAuditLog } from '../../../src/actions/auditLog';
-import type { Browsed } from '../../../src/deadLetters/browse';
-import type { DeadLetterSummary, DeadLetter } from '../../../src/deadLetters/deadLetter';
-import type { Replayed } from '../../../src/deadLetters/replay';
-import { RedisClient } from '../../../src/redis/client';
+import { readAuditLog } from '../../../src/operations/actions/auditLog';
+import type { Browsed } from '../../../src/engine/deadLetters/browse';
+import type { DeadLetterSummary, DeadLetter } from '../../../src/engine/deadLetters/deadLetter';
+import type { Replayed } from '../../../src/engine/deadLetters/replay';
+import { RedisClient } from '../../../src/base/redis/client';
 import { CLI_PROGRAM, redisOf, runCli } from '../../support/clients/cli';
 import { useServers } from '../../support/engine/world';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/engine/deadLetters';

@@ -6,10 +6,10 @@ import { gzipSync } from 'node:zlib';
 
 import fc from 'fast-check';
 
-import type { DeadLetterCopy } from '../../../src/deadLetters/copy';
-import { storePayload } from '../../../src/payloads/payloads';
-import { withRedis } from '../../../src/redis/client';
-import { signerOf } from '../../../src/redis/signingKeys';
+import type { DeadLetterCopy } from '../../../src/engine/deadLetters/copy';
+import { storePayload } from '../../../src/engine/payloads/payloads';
+import { withRedis } from '../../../src/base/redis/client';
+import { signerOf } from '../../../src/base/redis/signingKeys';
 import { startServer } from '../../../src/server/server';
 import { CLI_PROGRAM, redisOf, runCli } from '../../support/clients/cli';
 import { DEAD, QUEUE } from '../../support/engine/deadLetters';

@@ -2,9 +2,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import type { Finding } from '../../../src/cli/doctor/findings';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { dispatch } from '../../../src/dispatch/dispatch';
-import { withRedisOf } from '../../../src/redis/client';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { dispatch } from '../../../src/engine/dispatch/dispatch';
+import { withRedisOf } from '../../../src/base/redis/client';
 import { runCli } from '../../support/clients/cli';
 import { freePort } from '../../support/process/freePort';
 import { startRedis, type RedisServer } from '../../support/servers/redis';

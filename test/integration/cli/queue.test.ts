@@ -1,16 +1,16 @@
-import { readAuditLog } from '../../../src/actions/auditLog';
-import { checkRules } from '../../../src/monitoring/alertRules';
-import { monitorSchema } from '../../../src/monitoring/settings';
-import { collectSnapshot } from '../../../src/monitoring/snapshot';
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { withRedis } from '../../../src/redis/client';
+import { readAuditLog } from '../../../src/operations/actions/auditLog';
+import { checkRules } from '../../../src/operations/monitoring/alertRules';
+import { monitorSchema } from '../../../src/operations/monitoring/settings';
+import { collectSnapshot } from '../../../src/operations/monitoring/snapshot';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { withRedis } from '../../../src/base/redis/client';
 import * as engine from '../../../src';
 import { redisOf, runCli } from '../../support/clients/cli';
 import { clientOf } from '../../support/engine/engineClient';
 import { failingRuns } from '../../support/engine/failingRuns';
 import { eventually, until } from '../../support/time/until';
 import { useServers } from '../../support/engine/world';
-import { controlsOf, LATE, untilSettled } from '../consumer/controls';
+import { controlsOf, LATE, untilSettled } from '../engine/consumer/controls';
 
 const world = useServers();
 const { send } = controlsOf(world);

@@ -1,10 +1,10 @@
-import { reserveBudgets } from '../../../src/costs/budgets';
-import { DOLLAR } from '../../../src/domain/usage';
-import { checkAlertsNow } from '../../../src/monitoring/monitor';
-import { ALERT_TYPES } from '../../../src/monitoring/problems/catalog';
-import { monitorSchema } from '../../../src/monitoring/settings';
-import { recordStartFailure } from '../../../src/queues/startFailures';
-import { withRedis, withRedisOf } from '../../../src/redis/client';
+import { reserveBudgets } from '../../../src/llm/spending/budgets';
+import { DOLLAR } from '../../../src/base/domain/usage';
+import { checkAlertsNow } from '../../../src/operations/monitoring/monitor';
+import { ALERT_TYPES } from '../../../src/operations/monitoring/problems/catalog';
+import { monitorSchema } from '../../../src/operations/monitoring/settings';
+import { recordStartFailure } from '../../../src/engine/queues/startFailures';
+import { withRedis, withRedisOf } from '../../../src/base/redis/client';
 import { startServer } from '../../../src/server/server';
 import { redisOf, runCli, serveCli } from '../../support/clients/cli';
 import { askBudget, payFor } from '../../support/engine/costs';

@@ -1,8 +1,8 @@
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { redisSchema, type BrokerSettings } from '../../../src/domain/settings';
-import { monitorSchema } from '../../../src/monitoring/settings';
-import { dispatch } from '../../../src/dispatch/dispatch';
-import { checkAlertsNow } from '../../../src/monitoring/monitor';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { redisSchema, type BrokerSettings } from '../../../src/base/domain/settings';
+import { monitorSchema } from '../../../src/operations/monitoring/settings';
+import { dispatch } from '../../../src/engine/dispatch/dispatch';
+import { checkAlertsNow } from '../../../src/operations/monitoring/monitor';
 import { runCli } from '../../support/clients/cli';
 import { freePort } from '../../support/process/freePort';
 import { startRedis, type RedisServer } from '../../support/servers/redis';

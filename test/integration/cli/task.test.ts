@@ -1,7 +1,7 @@
 import type { FoundTask } from '../../../src/cli/task';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { readAuditLog } from '../../../src/actions/auditLog';
-import { withRedis } from '../../../src/redis/client';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { readAuditLog } from '../../../src/operations/actions/auditLog';
+import { withRedis } from '../../../src/base/redis/client';
 import { redisOf, runCli } from '../../support/clients/cli';
 import { TestHost, useServers } from '../../support/engine/world';
 import { makeDeadLetters, replayed, runAll } from '../../support/engine/deadLetters';

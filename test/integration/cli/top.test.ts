@@ -1,7 +1,7 @@
 import type { agentSwarm } from '../../../src/cli/program';
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import type { Snapshot } from '../../../src/monitoring/snapshot';
-import { withRedis } from '../../../src/redis/client';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import type { Snapshot } from '../../../src/operations/monitoring/snapshot';
+import { withRedis } from '../../../src/base/redis/client';
 import { startServer } from '../../../src/server/server';
 import { redisOf, runCli } from '../../support/clients/cli';
 import { failure } from '../../support/engine/failingRuns';

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import type { Finding } from '../../../src/cli/doctor/findings';
-import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
+import { brokerSchema, type BrokerSettings } from '../../../src/base/domain/settings';
 import { redisOf, runCli } from '../../support/clients/cli';
 import { listenOnLoopback, sendJson } from '../../support/process/loopback';
 import { connectPlainBroker, type PlainBroker } from '../../support/clients/plainRabbitmq';

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
-import { BrokerConnection } from '../../../src/rabbitmq/connection';
-import { closeIdlePublishers, ConfirmingPublisher } from '../../../src/rabbitmq/publisher';
-import type { AgentSwarmError } from '../../../src/core/errors';
-import type { Outgoing } from '../../../src/domain/message';
-import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
-import { dispatch } from '../../../src/dispatch/dispatch';
+import { BrokerConnection } from '../../../src/base/rabbitmq/connection';
+import { closeIdlePublishers, ConfirmingPublisher } from '../../../src/base/rabbitmq/publisher';
+import type { AgentSwarmError } from '../../../src/base/core/errors';
+import type { Outgoing } from '../../../src/base/domain/message';
+import { brokerSchema, type BrokerSettings } from '../../../src/base/domain/settings';
+import { dispatch } from '../../../src/engine/dispatch/dispatch';
 import { integrationServers, integrationRedis } from '../../support/servers/integrationServers';
 import { connectPlainBroker, type PlainBroker } from '../../support/clients/plainRabbitmq';
 import { connectPlainRedisAt } from '../../support/clients/plainRedis';

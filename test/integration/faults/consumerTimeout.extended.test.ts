@@ -1,5 +1,5 @@
-import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema } from '../../../src/domain/settings';
+import { closeIdlePublishers } from '../../../src/base/rabbitmq/publisher';
+import { brokerSchema } from '../../../src/base/domain/settings';
 import { integrationServers, integrationRedis } from '../../support/servers/integrationServers';
 import { connectPlainBroker } from '../../support/clients/plainRabbitmq';
 import { connectPlainRedisAt } from '../../support/clients/plainRedis';
@@ -10,8 +10,8 @@ const TIMEOUT_MS = 1500;
 
 // RabbitMQ 4.3 uses the timeout that the consumer requests, which is normally minutes long, so shorten it with a mock.
 // Older versions use `consumer_timeout` from the server configuration.
-jest.mock('../../../src/consumer/setup/registeredSettings', () => ({
-  ...jest.requireActual<object>('../../../src/consumer/setup/registeredSettings'),
+jest.mock('../../../src/engine/consumer/setup/registeredSettings', () => ({
+  ...jest.requireActual<object>('../../../src/engine/consumer/setup/registeredSettings'),
   consumerTimeout: () => 1500,
 }));
 

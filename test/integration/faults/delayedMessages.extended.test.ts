@@ -1,7 +1,7 @@
 import { connect } from 'amqplib';
 
 import { startRabbitMq } from '../../support/servers/rabbitMq';
-import { ensureDelayQueues, publishDelayed, takeDelayed } from '../consumer/queueDelays';
+import { ensureDelayQueues, publishDelayed, takeDelayed } from '../engine/consumer/queueDelays';
 
 test('delayed messages survive a crash of RabbitMQ', async () => {
   // Shorten the confirm timeout, as docs/reference/operations/servers.md recommends. With the default, a message that

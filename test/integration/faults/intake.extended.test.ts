@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { brokerSchema } from '../../../src/domain/settings';
+import { brokerSchema } from '../../../src/base/domain/settings';
 import { startServer, type Server } from '../../../src/server/server';
 import { connectPlainBroker } from '../../support/clients/plainRabbitmq';
 import { TestHost, useServers } from '../../support/engine/world';

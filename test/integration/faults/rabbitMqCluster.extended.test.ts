@@ -1,8 +1,8 @@
-import { checkBroker } from '../../../src/rabbitmq/check';
-import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema } from '../../../src/domain/settings';
-import { closeIdleRedisClients, withRedis } from '../../../src/redis/client';
-import { registeredQueues } from '../../../src/queues/queues';
+import { checkBroker } from '../../../src/base/rabbitmq/check';
+import { closeIdlePublishers } from '../../../src/base/rabbitmq/publisher';
+import { brokerSchema } from '../../../src/base/domain/settings';
+import { closeIdleRedisClients, withRedis } from '../../../src/base/redis/client';
+import { registeredQueues } from '../../../src/engine/queues/queues';
 import { dispatchAll } from '../../support/engine/dispatchAll';
 import { integrationServers, integrationRedis } from '../../support/servers/integrationServers';
 import { connectPlainBroker } from '../../support/clients/plainRabbitmq';

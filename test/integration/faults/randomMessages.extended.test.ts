@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 
 import fc from 'fast-check';
 
-import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema, redisSchema } from '../../../src/domain/settings';
+import { closeIdlePublishers } from '../../../src/base/rabbitmq/publisher';
+import { brokerSchema, redisSchema } from '../../../src/base/domain/settings';
 import {
   connectRaw,
   int64,

@@ -1,8 +1,8 @@
-import { retryWhileUnavailable } from '../../../src/core/retryWhileUnavailable';
-import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
-import { loadPayload, storePayload } from '../../../src/payloads/payloads';
-import { SlotMigratingError } from '../../../src/redis/errors';
-import { RedisClient } from '../../../src/redis/client';
+import { retryWhileUnavailable } from '../../../src/base/core/retryWhileUnavailable';
+import { redisSchema, type RedisSettings } from '../../../src/base/domain/settings';
+import { loadPayload, storePayload } from '../../../src/engine/payloads/payloads';
+import { SlotMigratingError } from '../../../src/base/redis/errors';
+import { RedisClient } from '../../../src/base/redis/client';
 import { startRedisCluster, type RedisCluster } from '../../support/servers/redisCluster';
 import {
   expectNotified,

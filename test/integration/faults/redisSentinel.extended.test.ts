@@ -1,5 +1,5 @@
-import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
-import { RedisClient } from '../../../src/redis/client';
+import { redisSchema, type RedisSettings } from '../../../src/base/domain/settings';
+import { RedisClient } from '../../../src/base/redis/client';
 import { startFaultProxy } from '../../support/network/faultProxy';
 import { startSentinelSet, type SentinelSet } from '../../support/servers/redisSentinel';
 import { startTaskFlow, outcomeOf } from '../../support/network/redisTraffic';

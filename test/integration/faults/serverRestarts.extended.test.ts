@@ -1,6 +1,6 @@
-import { brokerSchema, redisSchema } from '../../../src/domain/settings';
-import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { closeIdleRedisClients } from '../../../src/redis/client';
+import { brokerSchema, redisSchema } from '../../../src/base/domain/settings';
+import { closeIdlePublishers } from '../../../src/base/rabbitmq/publisher';
+import { closeIdleRedisClients } from '../../../src/base/redis/client';
 import { connectPlainBroker } from '../../support/clients/plainRabbitmq';
 import { evaluate } from '../../support/servers/rabbitMqConsole';
 import { startRabbitMq, type RabbitMq } from '../../support/servers/rabbitMq';

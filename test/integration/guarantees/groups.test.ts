@@ -1,5 +1,5 @@
-import { withRedis } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/queues/queues';
+import { withRedis } from '../../../src/base/redis/client';
+import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import { cancelTask } from '../../../src';
 import {
   child,

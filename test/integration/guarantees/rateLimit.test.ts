@@ -1,5 +1,5 @@
-import type { SettleResult } from '../../../src/domain/task';
-import { beginCall, reservationRenewer } from '../../../src/rateLimiter/waitForCapacity';
+import type { SettleResult } from '../../../src/base/domain/task';
+import { beginCall, reservationRenewer } from '../../../src/llm/rateLimiter/waitForCapacity';
 import { failure } from '../../support/engine/failingRuns';
 import {
   RATE_LIMIT,

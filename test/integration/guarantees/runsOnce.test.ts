@@ -2,7 +2,7 @@ import { connect } from 'amqplib';
 
 import { eventually } from '../../support/time/until';
 import { TestHost, useServers } from '../../support/engine/world';
-import { HOUR_MS } from '../../../src/core/time';
+import { HOUR_MS } from '../../../src/base/core/time';
 import { LONG_LEASE } from '../../support/engine/leases';
 
 const world = useServers();

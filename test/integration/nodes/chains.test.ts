@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { ConsumerOptions } from '../../../src/domain/settings';
+import type { ConsumerOptions } from '../../../src/base/domain/settings';
 import type { Step, Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { TestHost } from '../../support/engine/world';

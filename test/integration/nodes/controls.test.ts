@@ -1,10 +1,10 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { readAuditLog } from '../../../src/actions/auditLog';
-import { withRedis } from '../../../src/redis/client';
+import { readAuditLog } from '../../../src/operations/actions/auditLog';
+import { withRedis } from '../../../src/base/redis/client';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { failingRuns } from '../../support/engine/failingRuns';
-import { controlsOf, LATE, untilSettled } from '../consumer/controls';
+import { controlsOf, LATE, untilSettled } from '../engine/consumer/controls';
 
 const { world, n8n } = useNodeRunner();
 const { send } = controlsOf(world);

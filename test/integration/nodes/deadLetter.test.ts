@@ -1,7 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { readAuditLog } from '../../../src/actions/auditLog';
-import { withRedis } from '../../../src/redis/client';
+import { readAuditLog } from '../../../src/operations/actions/auditLog';
+import { withRedis } from '../../../src/base/redis/client';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/engine/deadLetters';
 

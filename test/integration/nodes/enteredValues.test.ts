@@ -1,4 +1,4 @@
-import { TEST_TOKEN } from '../../../src/tasks/token';
+import { TEST_TOKEN } from '../../../src/base/redis/deliveryToken';
 import { TestHost } from '../../support/engine/world';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 

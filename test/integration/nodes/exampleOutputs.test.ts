@@ -12,9 +12,9 @@ import { isDeepStrictEqual } from 'node:util';
 import type { IDataObject, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
 import { testMonitor } from '../../../nodes/AgentSwarmMonitorTrigger/trigger';
-import { toNodeItems } from '../../../nodes/executions/runHost';
+import { toNodeItems } from '../../../nodes/lib/executions/runHost';
 import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
-import { CURRENT_VERSION } from '../../../nodes/shared/versions';
+import { CURRENT_VERSION } from '../../../nodes/lib/forms/versions';
 import { EXAMPLES_FILE, readExamples } from '../../../scripts/docs/nodes/examples';
 import type { DeliveryItem } from '../../../src';
 import { swarmForm } from '../../support/nodes/credentials';

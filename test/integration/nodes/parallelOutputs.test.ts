@@ -1,7 +1,7 @@
 import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 
-import { cancelGroup } from '../../../src/tasks/cancelSwarm';
-import { withRedis } from '../../../src/redis/client';
+import { cancelGroup } from '../../../src/engine/tasks/cancel/cancelSwarm';
+import { withRedis } from '../../../src/base/redis/client';
 import type { Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, FAILED, report, SUCCEEDED } from '../../support/engine/groups';

@@ -4,7 +4,7 @@ import {
   testBrokerCredential,
   testRedisCredential,
   testSwarmCredential,
-} from '../../../nodes/shared/credentialTest';
+} from '../../../nodes/lib/forms/credentialTest';
 
 export type Form = NonNullable<ICredentialsDecrypted['data']>;
 

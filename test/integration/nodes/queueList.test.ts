@@ -1,6 +1,6 @@
 import type { ILoadOptionsFunctions, INodeListSearchResult } from 'n8n-workflow';
 
-import { searchConsumedQueues, searchQueues } from '../../../nodes/shared/queueFields';
+import { searchConsumedQueues, searchQueues } from '../../../nodes/lib/forms/queueFields';
 import { connectPlainBroker, type PlainBroker } from '../../support/clients/plainRabbitmq';
 import { redisForm } from '../../support/servers/redisAddress';
 import { useServers } from '../../support/engine/world';

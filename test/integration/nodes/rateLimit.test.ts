@@ -1,9 +1,9 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
-import { httpAdapter } from '../../../nodes/metering/http/adapter';
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { RedisClient } from '../../../src/redis/client';
+import { ExecutionMeter } from '../../../nodes/lib/metering/executionMeter';
+import { httpAdapter } from '../../../nodes/lib/metering/http/adapter';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { RedisClient } from '../../../src/base/redis/client';
 import { type Provider, startProvider } from '../../support/llm/provider';
 import { eventually } from '../../support/time/until';
 import { NO_RETRY } from '../../support/engine/world';

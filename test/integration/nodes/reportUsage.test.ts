@@ -1,7 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import { readCosts, withRedis } from '../../../src';
-import { reportUsageIn } from '../../../src/domain/usage';
+import { reportUsageIn } from '../../../src/base/domain/usage';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { taskOperationsOf } from './taskOperations';
 

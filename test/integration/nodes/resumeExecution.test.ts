@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { resumeExecution } from '../../../nodes/internals/resume';
+import { resumeExecution } from '../../../nodes/lib/n8nInternals/resuming/resume';
 import { newAuthority } from '../../support/network/authority';
 import { listenOnLoopback } from '../../support/process/loopback';
 

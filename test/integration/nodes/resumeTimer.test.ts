@@ -1,4 +1,4 @@
-import { Keys } from '../../../src/redis/keys';
+import { Keys } from '../../../src/base/redis/keys';
 import type { Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, report, SUCCEEDED } from '../../support/engine/groups';

@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { DeliveryItem } from '../../../src/domain/host';
+import type { DeliveryItem } from '../../../src/base/domain/host';
 import type { Ran, Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { TestHost } from '../../support/engine/world';

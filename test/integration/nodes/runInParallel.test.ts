@@ -6,7 +6,7 @@ import { CHILDREN, consumeWith, FAILED, report, SUCCEEDED } from '../../support/
 import { until } from '../../support/time/until';
 import { NO_RETRY } from '../../support/engine/world';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
-import { HOUR_MS } from '../../../src/core/time';
+import { HOUR_MS } from '../../../src/base/core/time';
 
 const { world, n8n } = useNodeRunner();
 beforeAll(async () => {

@@ -1,14 +1,14 @@
 import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
 
 import { readTestItems } from '../../../nodes/AgentSwarmTrigger/testItems';
-import { keepSamples } from '../../../nodes/executions/samples';
-import { atPath } from '../../../nodes/shared/parameters';
-import { DAY_MS } from '../../../src/core/time';
-import { dispatch } from '../../../src/dispatch/dispatch';
-import type { DispatchRequest } from '../../../src/dispatch/request';
-import { storePayload } from '../../../src/payloads/payloads';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { withRedisOf } from '../../../src/redis/client';
+import { keepSamples } from '../../../nodes/lib/executions/samples';
+import { atPath } from '../../../nodes/lib/forms/parameters';
+import { DAY_MS } from '../../../src/base/core/time';
+import { dispatch } from '../../../src/engine/dispatch/dispatch';
+import type { DispatchRequest } from '../../../src/engine/dispatch/request';
+import { storePayload } from '../../../src/engine/payloads/payloads';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/base/redis/client';
 import { credentialForms } from '../../support/nodes/credentials';
 import { freePort } from '../../support/process/freePort';
 import { triggerParameters } from '../../support/nodes/nodeParameters';

@@ -1,9 +1,9 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { StopGuard } from '../../../nodes/RunInParallel/stopGuard';
-import { fanOut } from '../../../src/groups/fanOut';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { withRedisOf } from '../../../src/redis/client';
+import { fanOut } from '../../../src/engine/groups/fanOut';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/base/redis/client';
 import { child, CHILDREN, declareQueue, groupOf } from '../../support/engine/groups';
 import { redisForm } from '../../support/servers/redisAddress';
 import { eventually } from '../../support/time/until';

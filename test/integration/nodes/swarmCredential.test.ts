@@ -3,8 +3,8 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 
 import type { IDataObject, ILoadOptionsFunctions } from 'n8n-workflow';
 
-import { searchQueues } from '../../../nodes/shared/queueFields';
-import { closeIdleRedisClients } from '../../../src/redis/client';
+import { searchQueues } from '../../../nodes/lib/forms/queueFields';
+import { closeIdleRedisClients } from '../../../src/base/redis/client';
 import { credentialForms, swarmForm } from '../../support/nodes/credentials';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { startFaultProxy } from '../../support/network/faultProxy';

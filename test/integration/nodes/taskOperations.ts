@@ -1,8 +1,8 @@
 import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 
-import type { ConsumerEvents } from '../../../src/domain/events';
-import type { ConsumerOptions } from '../../../src/domain/settings';
-import { TEST_TOKEN } from '../../../src/tasks/token';
+import type { ConsumerEvents } from '../../../src/base/domain/events';
+import type { ConsumerOptions } from '../../../src/base/domain/settings';
+import { TEST_TOKEN } from '../../../src/base/redis/deliveryToken';
 import { credentialForms } from '../../support/nodes/credentials';
 import type { Ran, Task } from '../../support/nodes/nodeRunner';
 import type { NodeRunner } from '../../support/nodes/useNodeRunner';

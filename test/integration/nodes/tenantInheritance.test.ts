@@ -1,8 +1,8 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import { type DeliveryItem, sha256, takeGroup, withRedis } from '../../../src';
-import { HEADER } from '../../../src/domain/names';
-import { writeToken } from '../../../src/tasks/token';
+import { HEADER } from '../../../src/base/domain/names';
+import { writeToken } from '../../../src/base/redis/deliveryToken';
 import type { Task } from '../../support/nodes/nodeRunner';
 import { itemsOf } from '../../support/engine/engineClient';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';

@@ -1,10 +1,10 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { fanOut } from '../../../src/groups/fanOut';
-import { storePayload } from '../../../src/payloads/payloads';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { withRedisOf } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/queues/queues';
+import { fanOut } from '../../../src/engine/groups/fanOut';
+import { storePayload } from '../../../src/engine/payloads/payloads';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/base/redis/client';
+import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import type { Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { NO_RETRY, TestHost } from '../../support/engine/world';

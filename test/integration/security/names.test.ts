@@ -1,9 +1,9 @@
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { browse } from '../../../src/deadLetters/browse';
-import { collectSnapshot } from '../../../src/monitoring/snapshot';
-import { metricsText } from '../../../src/monitoring/metrics';
-import { withRedis } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/queues/queues';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { browse } from '../../../src/engine/deadLetters/browse';
+import { collectSnapshot } from '../../../src/operations/monitoring/snapshot';
+import { metricsText } from '../../../src/operations/monitoring/metrics';
+import { withRedis } from '../../../src/base/redis/client';
+import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import { getTask } from '../../../src';
 import { until } from '../../support/time/until';
 import { NO_RETRY, TestHost, useServers } from '../../support/engine/world';

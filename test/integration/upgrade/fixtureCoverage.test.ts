@@ -110,7 +110,7 @@ const ARGUMENTS: Readonly<Record<string, readonly (readonly unknown[])[]>> = {
  * arguments.
  */
 function keyFamiliesOf(release: Release): string[] {
-  const { Keys } = release.internal('redis/keys') as {
+  const { Keys } = release.internal('base/redis/keys', 'redis/keys') as {
     Keys: new (prefix: string) => Record<string, unknown>;
   };
   const keys = new Keys('');
@@ -159,7 +159,7 @@ describe.each(RELEASES)('the upgrade fixtures of release %s', (version) => {
 
   test('contain every message header, apart from the listed exemptions', async () => {
     const release = await loadRelease(version);
-    const { HEADER } = release.internal('domain/names', 'core/names') as {
+    const { HEADER } = release.internal('base/domain/names', 'domain/names', 'core/names') as {
       HEADER: Record<string, string>;
     };
     const messages = recordings.flatMap((recording) => recording.messages);
@@ -191,7 +191,10 @@ describe.each([
   'every field of a $record, apart from the listed exemptions,',
   ({ record, since, list, key, leftOut }) => {
     test.each(releasesSince(since))('is in the upgrade fixtures of release %s', async (version) => {
-      const lists = (await loadRelease(version)).internal(`redis/${record}Record`);
+      const lists = (await loadRelease(version)).internal(
+        `base/redis/${record}Record`,
+        `redis/${record}Record`,
+      );
       const fields = [...(Reflect.get(lists as object, list) as ReadonlySet<string>)];
       const recorded = recordingsOf(version)
         .flatMap(({ keys }) => Object.entries(keys))

@@ -136,7 +136,7 @@ function withCallbacksMoved(
   if (!callbacks) return message;
   const [id = ''] = String(recorded['x-swarm-signature']).split('.');
   const secrets = stored.keys[':1:signing-keys']?.value as Record<string, string>;
-  const { signedMessage } = release.internal('messages/signature') as {
+  const { signedMessage } = release.internal('base/messages/signature', 'messages/signature') as {
     signedMessage(message: object, key: object): { headers: object };
   };
   const moved = { ...recorded, [CALLBACKS]: callbacks.map(addressShift(stored, restoring)) };

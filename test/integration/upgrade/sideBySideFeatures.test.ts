@@ -20,7 +20,7 @@ import {
   type TriggerOptions,
   useServers,
 } from '../../support/engine/world';
-import { backlogsOf, GatedHost } from '../consumer/backlogs';
+import { backlogsOf, GatedHost } from '../engine/consumer/backlogs';
 
 /*
  * During a rolling upgrade or a rollback, the previous release and the current build work on the same data. Each test

@@ -1,14 +1,14 @@
 import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import * as engine from '../../../src';
 import type { DeliveryItem, RunEnd, RunHost } from '../../../src';
-import { Gateway } from '../../../src/costs/gateways';
-import { readStoredPriceList } from '../../../src/costs/storedPriceList';
-import { readCurrentBudgets } from '../../../src/costs/today';
-import { readPause } from '../../../src/queues/controls';
-import { readTask } from '../../../src/redis/taskRecord';
-import { listSwarms } from '../../../src/swarms/lookup';
-import { readTaskInput } from '../../../src/tasks/lists/inputs';
-import { listTasks, listTenants } from '../../../src/tasks/lists/listTasks';
+import { Gateway } from '../../../src/llm/prices/gateways';
+import { readStoredPriceList } from '../../../src/llm/prices/storedPriceList';
+import { readCurrentBudgets } from '../../../src/llm/costReports/today';
+import { readPause } from '../../../src/engine/queues/controls';
+import { readTask } from '../../../src/base/redis/taskRecord';
+import { listSwarms } from '../../../src/operations/swarmTree/lookup';
+import { readTaskInput } from '../../../src/engine/tasks/lists/inputs';
+import { listTasks, listTenants } from '../../../src/engine/tasks/lists/listTasks';
 import {
   BACKLOG,
   GATEWAY_URL,
@@ -26,7 +26,7 @@ import { isSince, releasesSince } from '../../support/releases/release';
 import { awayFromMidnight, bodyOf } from '../../support/releases/storedData';
 import { eventually, until } from '../../support/time/until';
 import { type MoreStart, TestHost } from '../../support/engine/world';
-import { inScope } from '../swarms/scriptedSwarm';
+import { inScope } from '../operations/swarmTree/scriptedSwarm';
 import { printedByBothClis } from './printedByCli';
 import { headersOf, recordedDataOf } from './recordedData';
 

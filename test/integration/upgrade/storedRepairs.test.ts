@@ -1,15 +1,15 @@
 import * as engine from '../../../src';
-import { readAlias } from '../../../src/costs/aliases';
-import { costOfSwarm, costOfTask } from '../../../src/costs/swarms';
-import { numberOccurrence } from '../../../src/dispatch/occurrences';
-import { readSentData } from '../../../src/groups/sentData';
-import { SavedTurns } from '../../../src/metering/savedTurns';
-import { AlertStore } from '../../../src/monitoring/alerts';
-import { nameAtGateway } from '../../../src/rateLimiter/gateways';
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { readTask } from '../../../src/redis/taskRecord';
+import { readAlias } from '../../../src/llm/prices/aliases';
+import { costOfSwarm, costOfTask } from '../../../src/llm/spending/swarmLedger';
+import { numberOccurrence } from '../../../src/engine/dispatch/occurrences';
+import { readSentData } from '../../../src/engine/groups/sentData';
+import { SavedTurns } from '../../../src/llm/responseCache/savedTurns';
+import { AlertStore } from '../../../src/operations/monitoring/alerts';
+import { nameAtGateway } from '../../../src/llm/rateLimiter/gateways';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { readTask } from '../../../src/base/redis/taskRecord';
 import { startServer } from '../../../src/server/server';
-import { readSamples } from '../../../src/tasks/samples';
+import { readSamples } from '../../../src/engine/preview/samples';
 import {
   ALERT,
   ALIAS,

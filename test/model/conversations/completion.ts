@@ -1,5 +1,5 @@
-import { DAY_MS } from '../../../src/core/time';
-import type { RunEnd } from '../../../src/domain/outcome';
+import { DAY_MS } from '../../../src/base/core/time';
+import type { RunEnd } from '../../../src/base/domain/outcome';
 import { resumeAll } from '../shared/operator';
 import { QUEUE_ID } from '../shared/queueData';
 import { DEBOUNCE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 
-import type { NodeOutcome } from '../../../src/tasks/reportOutcome';
+import type { NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { complete } from './completion';
 import { events, eventsWithDataLoss, runEnds } from './events';
@@ -8,7 +8,7 @@ import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './simulati
 import { makeRepeatable } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
 
-jest.mock('../../../src/rabbitmq/publisher', () =>
+jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
 );
 

@@ -1,6 +1,6 @@
-import { HEADER } from '../../../src/domain/names';
+import { HEADER } from '../../../src/base/domain/names';
 import { getTask } from '../../../src';
-import { queryTask } from '../../../src/tasks/getTask';
+import { queryTask } from '../../../src/engine/tasks/lookup/getTask';
 import type { Message } from '../shared/simulatedBroker';
 import {
   CONVERSATIONS,

@@ -1,7 +1,7 @@
-import type { Outgoing } from '../../../src/domain/message';
-import { HEADER } from '../../../src/domain/names';
-import { fingerprint } from '../../../src/domain/reference';
-import { taskMessage } from '../../../src/messages/encode';
+import type { Outgoing } from '../../../src/base/domain/message';
+import { HEADER } from '../../../src/base/domain/names';
+import { fingerprint } from '../../../src/base/domain/reference';
+import { taskMessage } from '../../../src/base/messages/encode';
 import { QUEUE, type Message } from '../shared/simulatedBroker';
 
 export interface Conversation {

@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 
-import { ValidationError } from '../../../src/core/errors';
-import type { DeliveryItem } from '../../../src/domain/host';
-import { HEADER } from '../../../src/domain/names';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { consumerSchema, conversationSchema } from '../../../src/domain/settings';
-import type { LiveToken } from '../../../src/domain/task';
-import { beginExecutionScript } from '../../../src/tasks/runningExecution';
+import { ValidationError } from '../../../src/base/core/errors';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import { HEADER } from '../../../src/base/domain/names';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { consumerSchema, conversationSchema } from '../../../src/base/domain/settings';
+import type { LiveToken } from '../../../src/base/domain/task';
+import { beginExecutionScript } from '../../../src/engine/tasks/execution/runningExecution';
 import { cancelTask } from '../../../src';
-import { reportOutcome, type NodeOutcome } from '../../../src/tasks/reportOutcome';
+import { reportOutcome, type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { cancelQueried } from '../../../src';
-import { readToken } from '../../../src/tasks/token';
+import { readToken } from '../../../src/base/redis/deliveryToken';
 import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type Message } from '../shared/simulatedBroker';
 import { settled, SimulatedProcess, type CallEnd } from '../shared/simulatedProcess';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 
-import { type ModelOwner, NO_LIMITS } from '../../../src/domain/limitOwners';
-import { rateLimitSchema } from '../../../src/domain/rateLimits';
-import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
+import { rateLimitSchema } from '../../../src/base/domain/rateLimits';
+import { type ModelOwner, NO_LIMITS } from '../../../src/llm/rateLimiter/limitOwners';
+import type { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
 import type { SimulatedTime } from '../../support/time/simulatedTime';
 
 /* The reference model for who owns a rate limit's limits. A set of limits is represented by its requests per day. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import type { RateLimitOptions } from '../../../src/domain/rateLimits';
+import type { RateLimitOptions } from '../../../src/base/domain/rateLimits';
 import { maxInAMinute } from '../../support/llm/llmCalls';
 import {
   askOf,

@@ -1,8 +1,8 @@
-import { type AskOptions, askSchema } from '../../../src/domain/rateLimits';
-import type { ProviderLimits } from '../../../src/domain/reportedLimits';
-import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { reservationOf, type Reservation } from '../../../src/rateLimiter/reservation';
-import { pauseAfter } from '../../../src/rateLimiter/waitForCapacity';
+import { type AskOptions, askSchema } from '../../../src/base/domain/rateLimits';
+import type { ProviderLimits } from '../../../src/base/domain/reportedLimits';
+import type { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { reservationOf, type Reservation } from '../../../src/llm/rateLimiter/reservation';
+import { pauseAfter } from '../../../src/llm/rateLimiter/waitForCapacity';
 import { longTailed, type CallLength, type Seen } from '../../support/llm/llmCalls';
 import { seededChance } from '../../support/llm/provider/chance';
 import type { Limits } from '../../support/llm/provider/limits';

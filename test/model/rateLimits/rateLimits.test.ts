@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 
-import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { reservationOf, type Reservation } from '../../../src/rateLimiter/reservation';
+import type { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
+import { reservationOf, type Reservation } from '../../../src/llm/rateLimiter/reservation';
 import {
   askSchema,
   type Amount,
   type Ask,
   type RateLimitOptions,
-} from '../../../src/domain/rateLimits';
+} from '../../../src/base/domain/rateLimits';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { SimulatedTime } from '../../support/time/simulatedTime';
 import { OwnersScenario, ownerSteps } from './ownersModel';

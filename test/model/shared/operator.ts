@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 
-import { pauseQueue, resumeQueue } from '../../../src/queues/controls';
-import type { RedisClient } from '../../../src/redis/client';
-import { releaseAfterOutage, retryQueueNow } from '../../../src/tasks/retryNow';
+import type { RedisClient } from '../../../src/base/redis/client';
+import { pauseQueue, resumeQueue } from '../../../src/engine/queues/controls';
+import { releaseAfterOutage, retryQueueNow } from '../../../src/engine/tasks/lifecycle/retryNow';
 import { settled, type SimulatedProcess } from './simulatedProcess';
 
 /** The queue controls that the simulation can apply: operator actions, and the release of retries after an outage. */

@@ -1,5 +1,5 @@
-import type { DueCallback } from '../../../src/callbacks/request';
-import type { RedisClient } from '../../../src/redis/client';
+import type { RedisClient } from '../../../src/base/redis/client';
+import type { DueCallback } from '../../../src/engine/callbacks/request';
 import { inGivenTime } from '../../support/time/givenTime';
 import type { RealRedis } from './redis';
 

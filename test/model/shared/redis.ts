@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { Cluster, type Redis } from 'ioredis';
 
-import { RedisClient } from '../../../src/redis/client';
+import { RedisClient } from '../../../src/base/redis/client';
 import { integrationRedis, integrationServers } from '../../support/servers/integrationServers';
 import { connectPlainRedisAt, type AnyPlainRedis } from '../../support/clients/plainRedis';
 

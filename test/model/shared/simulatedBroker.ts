@@ -1,7 +1,12 @@
-import { RejectedError } from '../../../src/core/errors';
-import { DEAD_EXCHANGE, HEADER, isDelayQueue, RETURN_EXCHANGE } from '../../../src/domain/names';
-import type { Delivery, Outgoing } from '../../../src/domain/message';
-import { replayMessage } from '../../../src/messages/encode';
+import { RejectedError } from '../../../src/base/core/errors';
+import {
+  DEAD_EXCHANGE,
+  HEADER,
+  isDelayQueue,
+  RETURN_EXCHANGE,
+} from '../../../src/base/domain/names';
+import type { Delivery, Outgoing } from '../../../src/base/domain/message';
+import { replayMessage } from '../../../src/base/messages/encode';
 
 /** The only work queue of the simulation. */
 export const QUEUE = 'work';

@@ -1,22 +1,22 @@
-import type { CallbackSettings } from '../../../src/callbacks/urls';
-import type { JobName } from '../../../src/consumer/background';
-import { createConsumerContext, type ConsumerContext } from '../../../src/consumer/context';
-import type { SessionChannel } from '../../../src/consumer/deliveries';
-import { processDelivery } from '../../../src/consumer/processDelivery';
-import { UnavailableError } from '../../../src/core/errors';
-import { Jobs } from '../../../src/core/jobs';
-import { ClosedError } from '../../../src/core/retryWhileUnavailable';
+import type { CallbackSettings } from '../../../src/engine/callbacks/urls';
+import type { JobName } from '../../../src/engine/consumer/setup/jobTable';
+import { createConsumerContext, type ConsumerContext } from '../../../src/engine/consumer/wiring';
+import type { SessionChannel } from '../../../src/engine/consumer/delivery/deliveries';
+import { processDelivery } from '../../../src/engine/consumer/delivery/processDelivery';
+import { UnavailableError } from '../../../src/base/core/errors';
+import { Jobs } from '../../../src/base/core/jobs';
+import { ClosedError } from '../../../src/base/core/retryWhileUnavailable';
 import {
   brokerSchema,
   type ConsumerSettings,
   type ConversationSettings,
-} from '../../../src/domain/settings';
-import type { RunHost } from '../../../src/domain/host';
-import type { SettleResult } from '../../../src/domain/task';
-import type { Delivery, Outgoing } from '../../../src/domain/message';
-import { delayRoute } from '../../../src/rabbitmq/delayQueues';
-import type { RedisClient } from '../../../src/redis/client';
-import { primariesOf } from '../../../src/redis/connection';
+} from '../../../src/base/domain/settings';
+import type { RunHost } from '../../../src/base/domain/host';
+import type { SettleResult } from '../../../src/base/domain/task';
+import type { Delivery, Outgoing } from '../../../src/base/domain/message';
+import { delayRoute } from '../../../src/base/rabbitmq/delayQueues';
+import type { RedisClient } from '../../../src/base/redis/client';
+import { primariesOf } from '../../../src/base/redis/connection';
 import type { Notification } from './redis';
 import { SimulatedChannel, type Message, type SimulatedBroker } from './simulatedBroker';
 import { publishers } from './simulatedPublishers';

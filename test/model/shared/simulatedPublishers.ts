@@ -1,6 +1,6 @@
-import type { Publisher } from '../../../src/domain/message';
+import type { Publisher } from '../../../src/base/domain/message';
 
-/* Replaces `src/rabbitmq/publisher`: simulated processes have no connections, and publish to the simulated broker. */
+/* Replaces `src/base/rabbitmq/publisher`: simulated processes have no connections, and publish to the simulated broker. */
 
 /** The publisher of each simulated process, by connection name. */
 export const publishers = new Map<string, Publisher>();

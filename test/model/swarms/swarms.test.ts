@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 
-import type { RunEnd } from '../../../src/domain/outcome';
+import type { RunEnd } from '../../../src/base/domain/outcome';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { eventsFor, index, makeRepeatable, mostly, pick, weighted } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
@@ -8,7 +8,7 @@ import type { CallEnd } from '../shared/simulatedProcess';
 import { LEASE_MS, PAUSE_MS } from '../tasks/simulation';
 import { ROOT, SwarmSimulation } from './simulation';
 
-jest.mock('../../../src/rabbitmq/publisher', () =>
+jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
 );
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 
 import * as fc from 'fast-check';
 
-import type { DeliveryItem } from '../../../src/domain/host';
-import { HEADER } from '../../../src/domain/names';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { fingerprint } from '../../../src/domain/reference';
-import { cancelAll } from '../../../src/tasks/cancellations/cancelAll';
-import { cancelByName } from '../../../src/tasks/cancellations/cancelByName';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import { HEADER } from '../../../src/base/domain/names';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { fingerprint } from '../../../src/base/domain/reference';
+import { cancelAll } from '../../../src/engine/tasks/cancel/cancelAll';
+import { cancelByName } from '../../../src/engine/tasks/cancel/cancelByName';
 import { consumerEvents, event } from './events';
 import { advanceClock, type RealRedis } from '../shared/redis';
 import type { Message } from '../shared/simulatedBroker';

@@ -1,4 +1,4 @@
-import type { RunEnd } from '../../../src/domain/outcome';
+import type { RunEnd } from '../../../src/base/domain/outcome';
 import { resumeAll } from '../shared/operator';
 import { settled } from '../shared/simulatedProcess';
 import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';

@@ -1,11 +1,14 @@
 import * as fc from 'fast-check';
 
-import { readAnswer, storeAnswer } from '../../../src/costs/responseCache';
-import type { RunEnd } from '../../../src/domain/outcome';
-import type { WithRedis } from '../../../src/redis/client';
-import { startAttempt } from '../../../src/tasks/attemptStart';
-import { type NodeOutcome, reportExecutionEnd } from '../../../src/tasks/reportOutcome';
-import { beginExecutionScript } from '../../../src/tasks/runningExecution';
+import { readAnswer, storeAnswer } from '../../../src/llm/responseCache/store';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import type { WithRedis } from '../../../src/base/redis/client';
+import { startAttempt } from '../../../src/engine/tasks/execution/attemptStart';
+import {
+  type NodeOutcome,
+  reportExecutionEnd,
+} from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { beginExecutionScript } from '../../../src/engine/tasks/execution/runningExecution';
 import { makeAllCalls } from './completion';
 import { event, events } from './events';
 import { UNAVAILABLE } from '../shared/operator';

@@ -1,13 +1,13 @@
 import * as fc from 'fast-check';
 
-import { dayOf, recordTracked } from '../../../src/costs/recordCosts';
-import { USED } from '../../../src/domain/usage';
-import { HEADER } from '../../../src/domain/names';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { extendLease } from '../../../src/tasks/runningExecution';
+import { dayOf, recordTracked } from '../../../src/llm/spending/recordCosts';
+import { USED } from '../../../src/base/domain/usage';
+import { HEADER } from '../../../src/base/domain/names';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { extendLease } from '../../../src/engine/tasks/execution/runningExecution';
 import { cancelTask } from '../../../src';
-import { type NodeOutcome } from '../../../src/tasks/reportOutcome';
-import { markReplayed } from '../../../src/tasks/replayed';
+import { type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { markReplayed } from '../../../src/engine/tasks/lookup/replayed';
 import { makeAllCalls } from './completion';
 import { CONTROLS, controls, releases, UNAVAILABLE } from '../shared/operator';
 import { settled, type CallEnd } from '../shared/simulatedProcess';

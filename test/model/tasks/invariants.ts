@@ -2,17 +2,17 @@ import {
   acquireLeaseScript,
   releaseLeaseScript,
   renewLeasesScript,
-} from '../../../src/tasks/leases';
+} from '../../../src/engine/tasks/lifecycle/leases';
 import {
   finishTasksScript,
   recordDeadLetterScript,
   scheduleRetryScript,
-} from '../../../src/tasks/taskState';
-import { takePendingOutcomeScript } from '../../../src/tasks/pendingOutcomes';
-import { reportOutcomeScript } from '../../../src/tasks/reportOutcome';
-import type { RedisClient } from '../../../src/redis/client';
-import { STORED_GROUP_FIELDS } from '../../../src/redis/groupRecord';
-import { STORED_TASK_FIELDS } from '../../../src/redis/taskRecord';
+} from '../../../src/engine/tasks/lifecycle/taskState';
+import { takePendingOutcomeScript } from '../../../src/engine/tasks/lifecycle/pendingOutcomes';
+import { reportOutcomeScript } from '../../../src/engine/tasks/outcomes/reportOutcome';
+import type { RedisClient } from '../../../src/base/redis/client';
+import { STORED_GROUP_FIELDS } from '../../../src/base/redis/groupRecord';
+import { STORED_TASK_FIELDS } from '../../../src/base/redis/taskRecord';
 import { inGivenTime } from '../../support/time/givenTime';
 import { advanceClock, type RealRedis } from '../shared/redis';
 

@@ -2,22 +2,22 @@ import { randomUUID } from 'node:crypto';
 
 import type { Cluster, Redis } from 'ioredis';
 
-import { ValidationError } from '../../../src/core/errors';
-import { consumerSchema } from '../../../src/domain/settings';
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { fingerprint } from '../../../src/domain/reference';
+import { ValidationError } from '../../../src/base/core/errors';
+import { consumerSchema } from '../../../src/base/domain/settings';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { fingerprint } from '../../../src/base/domain/reference';
 import { outputOf } from '../../support/engine/outputs';
 import {
   type NodeOutcome,
   reportExecutionEnd,
   reportOutcome,
-} from '../../../src/tasks/reportOutcome';
-import { InPlaceWait } from '../../../src/tasks/inPlaceWait';
-import { readToken } from '../../../src/tasks/token';
-import type { TaskOutput } from '../../../src/domain/result';
-import type { LiveToken } from '../../../src/domain/task';
-import type { RedisClient } from '../../../src/redis/client';
+} from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { InPlaceWait } from '../../../src/engine/tasks/execution/inPlaceWait';
+import { readToken } from '../../../src/base/redis/deliveryToken';
+import type { TaskOutput } from '../../../src/base/domain/result';
+import type { LiveToken } from '../../../src/base/domain/task';
+import type { RedisClient } from '../../../src/base/redis/client';
 import { Invariants, type Hash } from './invariants';
 import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type BrokerBackup, type Message } from '../shared/simulatedBroker';

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 
-import type { RunEnd } from '../../../src/domain/outcome';
-import { isWaitLimitId } from '../../../src/messages/waitLimit';
-import { reportOutcome, type NodeOutcome } from '../../../src/tasks/reportOutcome';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { isWaitLimitId } from '../../../src/base/messages/waitLimit';
+import { reportOutcome, type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { cancelEvents, CancelSimulation } from './cancellations';
 import { complete, findFaults, makeAllCalls } from './completion';
@@ -15,7 +15,7 @@ import { openRealRedis, type RealRedis } from '../shared/redis';
 import { settled } from '../shared/simulatedProcess';
 import { LEASE_MS, PAUSE_MS, Simulation, WAIT_LIMIT_MS } from './simulation';
 
-jest.mock('../../../src/rabbitmq/publisher', () =>
+jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
 );
 

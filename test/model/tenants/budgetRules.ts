@@ -1,5 +1,5 @@
-import { TRIAL_MS } from '../../../src/queues/budgetHolds';
-import { requestTrial } from '../../../src/queues/controls';
+import { TRIAL_MS } from '../../../src/engine/queues/budgetHolds';
+import { requestTrial } from '../../../src/engine/queues/controls';
 import { QUEUE_ID } from '../shared/queueData';
 import type { Execution, TenantSimulation } from './simulation';
 import type { TenantTask } from './tasks';

@@ -1,5 +1,5 @@
-import type { DueCallback } from '../../../src/callbacks/request';
-import { resultOf } from '../../../src/domain/outcome';
+import { resultOf } from '../../../src/base/domain/outcome';
+import type { DueCallback } from '../../../src/engine/callbacks/request';
 import { received } from './receiver';
 import type { TenantSimulation } from './simulation';
 import type { TenantTask } from './tasks';

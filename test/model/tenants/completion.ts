@@ -1,5 +1,5 @@
-import type { RunEnd } from '../../../src/domain/outcome';
-import { isWaitLimitId } from '../../../src/messages/waitLimit';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { isWaitLimitId } from '../../../src/base/messages/waitLimit';
 import { resumeAll } from '../shared/operator';
 import { QUEUE_ID } from '../shared/queueData';
 import type { Message } from '../shared/simulatedBroker';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 
-import type { RunEnd } from '../../../src/domain/outcome';
-import type { NodeOutcome } from '../../../src/tasks/reportOutcome';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import type { NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { CONTROLS, controls, releases, UNAVAILABLE } from '../shared/operator';
 import { QUEUE_ID } from '../shared/queueData';
 import { eventsFor, index, type ModelEvent, mostly, pick, weighted } from '../shared/randomEvents';

@@ -1,4 +1,4 @@
-import { laneOf } from '../../../src/domain/names';
+import { laneOf } from '../../../src/base/domain/names';
 import { QUEUE, type Message } from '../shared/simulatedBroker';
 import type { Execution, TenantSimulation } from './simulation';
 import { nameIn, type TenantTask } from './tasks';

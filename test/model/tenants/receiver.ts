@@ -1,6 +1,6 @@
-import type { PostResult } from '../../../src/callbacks/post';
+import type { PostResult } from '../../../src/engine/callbacks/post';
 
-/* Mocks `post` from `src/callbacks/post`, so that callbacks go to an in-memory receiver. */
+/* Mocks `post` from `src/engine/callbacks/post`, so that callbacks go to an in-memory receiver. */
 
 export const RECEIVER_URL = 'https://sender.invalid/';
 

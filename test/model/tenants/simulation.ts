@@ -1,17 +1,17 @@
 import { randomUUID } from 'node:crypto';
 
-import { ValidationError } from '../../../src/core/errors';
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { Outgoing } from '../../../src/domain/message';
-import { HEADER } from '../../../src/domain/names';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { consumerSchema } from '../../../src/domain/settings';
-import type { LiveToken } from '../../../src/domain/task';
-import { handOff } from '../../../src/groups/handOff';
-import type { CheckingPublisher } from '../../../src/rabbitmq/bulkPublishing';
+import { ValidationError } from '../../../src/base/core/errors';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { Outgoing } from '../../../src/base/domain/message';
+import { HEADER } from '../../../src/base/domain/names';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { consumerSchema } from '../../../src/base/domain/settings';
+import type { LiveToken } from '../../../src/base/domain/task';
+import { handOff } from '../../../src/engine/groups/handOff';
+import type { CheckingPublisher } from '../../../src/base/rabbitmq/bulkPublishing';
 import { cancelTask } from '../../../src';
-import { reportOutcome, type NodeOutcome } from '../../../src/tasks/reportOutcome';
-import { readToken } from '../../../src/tasks/token';
+import { reportOutcome, type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { readToken } from '../../../src/base/redis/deliveryToken';
 import { QUEUE_ID, QueueData } from '../shared/queueData';
 import type { RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type Message } from '../shared/simulatedBroker';

@@ -1,9 +1,9 @@
 import { createSecretKey } from 'node:crypto';
 
-import type { Outgoing } from '../../../src/domain/message';
-import { fingerprint } from '../../../src/domain/reference';
-import { taskMessage } from '../../../src/messages/encode';
-import { signedMessage } from '../../../src/messages/signature';
+import type { Outgoing } from '../../../src/base/domain/message';
+import { fingerprint } from '../../../src/base/domain/reference';
+import { taskMessage } from '../../../src/base/messages/encode';
+import { signedMessage } from '../../../src/base/messages/signature';
 import { QUEUE, type Message } from '../shared/simulatedBroker';
 import { RECEIVER_URL } from './receiver';
 

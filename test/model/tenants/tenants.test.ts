@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 
-import { laneOf } from '../../../src/domain/names';
+import { laneOf } from '../../../src/base/domain/names';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { makeRepeatable, weighted } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
@@ -11,11 +11,11 @@ import { received } from './receiver';
 import { type Execution, LEASE_MS, type Setup, TenantSimulation, TICK_MS } from './simulation';
 import type { TaskPlan } from './tasks';
 
-jest.mock('../../../src/rabbitmq/publisher', () =>
+jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
 );
-jest.mock('../../../src/callbacks/post', () => ({
-  ...jest.requireActual<object>('../../../src/callbacks/post'),
+jest.mock('../../../src/engine/callbacks/post', () => ({
+  ...jest.requireActual<object>('../../../src/engine/callbacks/post'),
   ...jest.requireActual<object>('./receiver'),
 }));
 

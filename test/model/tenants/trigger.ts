@@ -1,7 +1,7 @@
-import { tenantRouterFor } from '../../../src/consumer/prefetch/fairQueues';
-import { openSession } from '../../../src/consumer/session';
-import { laneOf } from '../../../src/domain/names';
-import type { Model } from '../../../src/rabbitmq/connection';
+import { laneOf } from '../../../src/base/domain/names';
+import type { Model } from '../../../src/base/rabbitmq/connection';
+import { tenantRouterFor } from '../../../src/engine/consumer/session/fairQueues';
+import { openSession } from '../../../src/engine/consumer/session/session';
 import { QUEUE, type Message } from '../shared/simulatedBroker';
 import { SimulatedProcess, type ProcessOptions } from '../shared/simulatedProcess';
 import { AmqpChannel } from './amqpChannel';

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../src/core/json';
+import type { JsonObject } from '../../../src/base/core/json';
 
 /** The JSON text of `levels` nested objects. `core` is the innermost value. */
 export const deepText = (levels: number, core = '1'): string =>

@@ -1,5 +1,5 @@
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { withRedis } from '../../../src/redis/client';
+import { withRedis } from '../../../src/base/redis/client';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
 import { TestHost, type RunningConsumer, type World } from '../engine/world';
 
 /**

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../src/core/json';
+import type { JsonObject } from '../../../src/base/core/json';
 
 /* Builds sample events in the formats that messaging services deliver to a workflow. All values are fictitious. */
 

@@ -1,9 +1,9 @@
-import { reserveBudgets } from '../../../src/costs/budgets';
-import { dayOf, type PaidCall, recordCosts } from '../../../src/costs/recordCosts';
-import { DOLLAR } from '../../../src/domain/usage';
-import type { RedisSettings } from '../../../src/domain/settings';
-import type { LiveToken } from '../../../src/domain/task';
-import { withRedisOf } from '../../../src/redis/client';
+import { reserveBudgets } from '../../../src/llm/spending/budgets';
+import { dayOf, type PaidCall, recordCosts } from '../../../src/llm/spending/recordCosts';
+import { DOLLAR } from '../../../src/base/domain/usage';
+import type { RedisSettings } from '../../../src/base/domain/settings';
+import type { LiveToken } from '../../../src/base/domain/task';
+import { withRedisOf } from '../../../src/base/redis/client';
 
 export interface Paid extends Pick<PaidCall, 'isEstimate' | 'listDate' | 'timeZone'> {
   readonly task?: LiveToken | undefined;

@@ -1,8 +1,8 @@
-import type { DeliveryItem } from '../../../src/domain/host';
-import { replay, type Replayed, type ReplayOptions } from '../../../src/deadLetters/replay';
-import type { DeadLetterQueue } from '../../../src/deadLetters/deadLetter';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { withRedisOf } from '../../../src/redis/client';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import { replay, type Replayed, type ReplayOptions } from '../../../src/engine/deadLetters/replay';
+import type { DeadLetterQueue } from '../../../src/engine/deadLetters/deadLetter';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/base/redis/client';
 import { NO_RETRY, TestHost, type RunningConsumer, type World } from './world';
 
 export const QUEUE = 'work';

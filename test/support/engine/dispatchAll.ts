@@ -1,8 +1,8 @@
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import type { BrokerSettings } from '../../../src/domain/settings';
-import { dispatch, type DispatchResult } from '../../../src/dispatch/dispatch';
-import type { DispatchRequest } from '../../../src/dispatch/request';
-import type { WithRedis } from '../../../src/redis/client';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import type { BrokerSettings } from '../../../src/base/domain/settings';
+import { dispatch, type DispatchResult } from '../../../src/engine/dispatch/dispatch';
+import type { DispatchRequest } from '../../../src/engine/dispatch/request';
+import type { WithRedis } from '../../../src/base/redis/client';
 
 /** Publishes one task per request, in the same way as the "Task: Dispatch" operation. */
 export async function dispatchAll(

@@ -1,4 +1,4 @@
-import type { RunError } from '../../../src/domain/outcome';
+import type { RunError } from '../../../src/base/domain/outcome';
 import { TestHost } from './world';
 
 /** Retry settings: a failed task is retried after at most 200 ms. */

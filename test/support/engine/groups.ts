@@ -1,20 +1,25 @@
-import type { GroupOptions } from '../../../src/domain/groups';
-import { topologySchema, type ConsumerOptions } from '../../../src/domain/settings';
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { UnavailableError } from '../../../src/core/errors';
-import type { CheckingPublisher } from '../../../src/rabbitmq/bulkPublishing';
-import type { ChildRequest } from '../../../src/groups/children';
-import { fanOut, type FannedOut, type FanOutWork } from '../../../src/groups/fanOut';
-import { getChildren, getGroup, type ChildReport, type GroupReport } from '../../../src/groups/get';
-import { handOff, type HandedOff, type HandOffWork } from '../../../src/groups/handOff';
-import type { JsonObject } from '../../../src/core/json';
-import { readToken } from '../../../src/tasks/token';
-import type { LiveToken } from '../../../src/domain/task';
-import { reportOutcome, type NodeOutcome } from '../../../src/tasks/reportOutcome';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { plan } from '../../../src/rabbitmq/topology';
-import { withRedis } from '../../../src/redis/client';
+import type { GroupOptions } from '../../../src/base/domain/groups';
+import { topologySchema, type ConsumerOptions } from '../../../src/base/domain/settings';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { UnavailableError } from '../../../src/base/core/errors';
+import type { CheckingPublisher } from '../../../src/base/rabbitmq/bulkPublishing';
+import type { ChildRequest } from '../../../src/engine/groups/children';
+import { fanOut, type FannedOut, type FanOutWork } from '../../../src/engine/groups/fanOut';
+import {
+  getChildren,
+  getGroup,
+  type ChildReport,
+  type GroupReport,
+} from '../../../src/engine/groups/get';
+import { handOff, type HandedOff, type HandOffWork } from '../../../src/engine/groups/handOff';
+import type { JsonObject } from '../../../src/base/core/json';
+import { readToken } from '../../../src/base/redis/deliveryToken';
+import type { LiveToken } from '../../../src/base/domain/task';
+import { reportOutcome, type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { plan } from '../../../src/base/rabbitmq/topology';
+import { withRedis } from '../../../src/base/redis/client';
 import { TestHost, type RunningConsumer, type World } from './world';
 
 export const PARENTS = 'parents';

@@ -1,4 +1,4 @@
-import type { DeliveryItem } from '../../../src/domain/host';
+import type { DeliveryItem } from '../../../src/base/domain/host';
 import { payFor } from './costs';
 import { childIn, hostOf, FAILED, fanOutFrom, groupOf, liveToken, SUCCEEDED } from './groups';
 import { until } from '../time/until';

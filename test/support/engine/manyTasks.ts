@@ -1,5 +1,5 @@
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { RunEnd } from '../../../src/domain/outcome';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { RunEnd } from '../../../src/base/domain/outcome';
 import { failure } from './failingRuns';
 import type { PlainBroker } from '../clients/plainRabbitmq';
 import { TestHost, type RunningConsumer } from './world';

@@ -1,8 +1,8 @@
-import type { MeteringPlan } from '../../../nodes/executions/meteringPlan';
-import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
+import type { MeteringPlan } from '../../../nodes/lib/executions/meteringPlan';
+import { ExecutionMeter } from '../../../nodes/lib/metering/executionMeter';
 import { type BudgetSettings, DOLLAR, stopTask, withRedis } from '../../../src';
-import type { DeliveryItem } from '../../../src/domain/host';
-import { reportUsageIn } from '../../../src/domain/usage';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import { reportUsageIn } from '../../../src/base/domain/usage';
 import { failure } from './failingRuns';
 import { liveToken } from './groups';
 import { TestHost, type useServers } from './world';

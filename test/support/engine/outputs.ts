@@ -1,4 +1,4 @@
-import type { TaskOutput } from '../../../src/domain/result';
+import type { TaskOutput } from '../../../src/base/domain/result';
 
 export type JsonOutput = Extract<TaskOutput, { kind: 'json' }>;
 

@@ -2,12 +2,12 @@ import { randomUUID } from 'node:crypto';
 
 import type { INode } from 'n8n-workflow';
 
-import { ChatCalls } from '../../../nodes/metering/chatModels/chatCalls';
-import { readRequest } from '../../../nodes/metering/chatModels/estimate';
-import { attachToModel } from '../../../nodes/metering/chatModels/meterModel';
-import type { Meter } from '../../../nodes/metering/llmRequest';
-import { DEFAULTS } from '../../../nodes/metering/settings';
-import type { CallTasks } from '../../../nodes/metering/tasksOfCall';
+import { ChatCalls } from '../../../nodes/lib/metering/chatModels/chatCalls';
+import { readRequest } from '../../../nodes/lib/metering/chatModels/estimate';
+import { attachToModel } from '../../../nodes/lib/metering/chatModels/meterModel';
+import type { Meter } from '../../../nodes/lib/metering/llmRequest';
+import { DEFAULTS } from '../../../nodes/lib/metering/settings';
+import type { CallTasks } from '../../../nodes/lib/metering/tasksOfCall';
 import type {
   BudgetSettings,
   CallOptions,
@@ -15,8 +15,8 @@ import type {
   ModelRequest,
   OwnPrices,
 } from '../../../src';
-import type { MeterOptions } from '../../../src/metering/meteredRequest';
-import { RequestCosts, type RequestCostsOptions } from '../../../src/metering/requestCosts';
+import type { MeterOptions } from '../../../src/engine/metering/meteredRequest';
+import { RequestCosts, type RequestCostsOptions } from '../../../src/engine/metering/requestCosts';
 
 export const node = { name: 'Model', type: 'model', parameters: {} } as unknown as INode;
 

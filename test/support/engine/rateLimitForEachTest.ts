@@ -1,7 +1,7 @@
-import type { RateLimitOptions } from '../../../src/domain/rateLimits';
-import type { ConsumerOptions } from '../../../src/domain/settings';
-import { RateLimits } from '../../../src/rateLimiter/rateLimits';
-import { RedisClient } from '../../../src/redis/client';
+import type { RateLimitOptions } from '../../../src/base/domain/rateLimits';
+import type { ConsumerOptions } from '../../../src/base/domain/settings';
+import { RedisClient } from '../../../src/base/redis/client';
+import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
 import { until } from '../time/until';
 import type { World } from './world';
 

@@ -1,13 +1,13 @@
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { RunError } from '../../../src/domain/outcome';
-import type { LiveToken } from '../../../src/domain/task';
-import type { ParsedResponses } from '../../../src/metering/parsedResponses';
-import { type PromptMessage, textOfContent } from '../../../src/metering/promptMessages';
-import { nameRequest } from '../../../src/metering/requestNames';
-import type { PlainResponse, ResponseFacts } from '../../../src/metering/storedResponses';
-import { beginTaskRequest } from '../../../src/metering/taskRequests';
-import { withRedis, type WithRedis } from '../../../src/redis/client';
-import { readToken } from '../../../src/tasks/token';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { RunError } from '../../../src/base/domain/outcome';
+import type { LiveToken } from '../../../src/base/domain/task';
+import { withRedis, type WithRedis } from '../../../src/base/redis/client';
+import { readToken } from '../../../src/base/redis/deliveryToken';
+import type { ParsedResponses } from '../../../src/engine/metering/parsedResponses';
+import { beginTaskRequest } from '../../../src/engine/metering/taskRequests';
+import { type PromptMessage, textOfContent } from '../../../src/llm/providers/promptMessages';
+import { nameRequest } from '../../../src/llm/responseCache/requestNames';
+import type { PlainResponse, ResponseFacts } from '../../../src/llm/responseCache/storedResponses';
 import { failure } from './failingRuns';
 import { TestHost, useServers, type World } from './world';
 

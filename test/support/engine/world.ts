@@ -1,18 +1,18 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { closeIdlePublishers, withPublisher } from '../../../src/rabbitmq/publisher';
-import { Consumer } from '../../../src/consumer/consumer';
-import type { ConsumerStart } from '../../../src/consumer/context';
+import { closeIdlePublishers, withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { Consumer } from '../../../src/engine/consumer/consumer';
+import type { ConsumerStart } from '../../../src/engine/consumer/wiring';
 import {
   type DeliveryState,
   INSPECT,
   isIdle,
   type TriggerState,
-} from '../../../src/consumer/inspect';
-import type { ConsumerEvents, EventName } from '../../../src/domain/events';
-import type { Headers } from '../../../src/domain/message';
-import type { DeliveryItem, RunHost } from '../../../src/domain/host';
+} from '../../../src/engine/consumer/delivery/inspect';
+import type { ConsumerEvents, EventName } from '../../../src/base/domain/events';
+import type { Headers } from '../../../src/base/domain/message';
+import type { DeliveryItem, RunHost } from '../../../src/base/domain/host';
 import {
   brokerSchema,
   consumerSchema,
@@ -23,10 +23,10 @@ import {
   type ConsumerOptions,
   type ConsumerSettings,
   type RedisSettings,
-} from '../../../src/domain/settings';
-import type { RunEnd } from '../../../src/domain/outcome';
-import { closeIdleRedisClients, withRedis } from '../../../src/redis/client';
-import { signerOf, type Signer } from '../../../src/redis/signingKeys';
+} from '../../../src/base/domain/settings';
+import type { RunEnd } from '../../../src/base/domain/outcome';
+import { closeIdleRedisClients, withRedis } from '../../../src/base/redis/client';
+import { signerOf, type Signer } from '../../../src/base/redis/signingKeys';
 import { integrationServers, withLatency } from '../servers/integrationServers';
 import { connectPlainBroker, type PlainBroker } from '../clients/plainRabbitmq';
 import { connectPlainRedisAt, type AnyPlainRedis } from '../clients/plainRedis';

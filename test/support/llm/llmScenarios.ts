@@ -1,5 +1,5 @@
 import { type CallLength, longTailed } from './llmCalls';
-import { outputOnArrival } from '../../../src/rateLimiter/providerHeaders';
+import { outputOnArrival } from '../../../src/llm/rateLimiter/providerHeaders';
 import type { CountsAs } from './provider/limits';
 
 /** An LLM workload with no configured rate limit, so that the limit must be learned from the provider. */

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import type { Refusal } from '../../../src/domain/refusal';
+import type { Refusal } from '../../../src/base/domain/refusal';
 
 /** An error response from an LLM provider or another service, with its expected classification. */
 export interface RefusalCase {

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 
-import { readSettings } from '../../../src/core/validation';
-import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
+import { readSettings } from '../../../src/base/core/validation';
+import { redisSchema, type RedisSettings } from '../../../src/base/domain/settings';
 import { swarmForm } from '../nodes/credentials';
 import { startN8n, type N8nHost, type N8nOptions, type RunningN8n } from './n8n';
 import type { CredentialDraft, CredentialReference, WorkflowDraft } from './n8nRecords';

@@ -1,4 +1,4 @@
-import { closeIdleRedisClients } from '../../../src/redis/client';
+import { closeIdleRedisClients } from '../../../src/base/redis/client';
 import { watchTasks, type Tasks } from '../clients/watchTasks';
 import { MODE } from './mode';
 import { startOwnN8n, type OwnN8n, type OwnN8nOptions } from './sharedWorld';

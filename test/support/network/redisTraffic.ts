@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import type { RedisSettings } from '../../../src/domain/settings';
-import { readToken } from '../../../src/tasks/token';
-import { reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
-import { RedisClient } from '../../../src/redis/client';
-import type { Script } from '../../../src/redis/script';
-import { TaskLeases } from '../../../src/tasks/leases';
+import type { RedisSettings } from '../../../src/base/domain/settings';
+import { readToken } from '../../../src/base/redis/deliveryToken';
+import { reportOutcomeWithRetry } from '../../../src/engine/tasks/outcomes/reportOutcome';
+import { RedisClient } from '../../../src/base/redis/client';
+import type { Script } from '../../../src/base/redis/script';
+import { TaskLeases } from '../../../src/engine/tasks/lifecycle/leases';
 import { startConsumer, TestHost, type RunningConsumer, type World } from '../engine/world';
 import { WAIT_LIMIT_MS } from '../time/waitLimit';
 import { eventually } from '../time/until';

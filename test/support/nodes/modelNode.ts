@@ -1,6 +1,6 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { recordResponder } from '../../../nodes/metering/responders';
+import { recordResponder } from '../../../nodes/lib/metering/responders';
 
 /** Marks a mock model as supplied by a node without parameters. The responses of other models are never cached. */
 export async function suppliedByNode<Model>(

@@ -1,10 +1,10 @@
 import type { INode, INodeParameters, INodeProperties } from 'n8n-workflow';
 
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
-import type { FrozenField } from '../../../nodes/legacy/frozenForm';
-import { TRIGGER, TRIGGER_COLLECTIONS } from '../../../nodes/legacy/trigger';
-import { flattenFields } from '../../../nodes/shared/fields';
-import { behaviourOf } from '../../../nodes/shared/versions';
+import { flattenFields } from '../../../nodes/lib/forms/fields';
+import { behaviourOf } from '../../../nodes/lib/forms/versions';
+import type { FrozenField } from '../../../nodes/lib/legacyForms/frozenForm';
+import { TRIGGER, TRIGGER_COLLECTIONS } from '../../../nodes/lib/legacyForms/trigger';
 import { fieldsIn, NEWEST_VERSION } from './nodeVersions';
 
 type Values = Record<string, unknown>;

@@ -1,6 +1,6 @@
 import { type INodeCredentialDescription, type INodeProperties, NodeHelpers } from 'n8n-workflow';
 
-import { CURRENT_VERSION } from '../../../nodes/shared/versions';
+import { CURRENT_VERSION } from '../../../nodes/lib/forms/versions';
 
 type Option = NonNullable<INodeProperties['options']>[number];
 

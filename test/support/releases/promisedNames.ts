@@ -2,39 +2,39 @@ import { join } from 'node:path';
 
 import type { ICredentialType, INodeProperties, INodePropertyCollection } from 'n8n-workflow';
 import ts from 'typescript';
-import * as names from '../../../src/domain/names';
+import * as names from '../../../src/base/domain/names';
 
 import { AgentSwarmApi } from '../../../credentials/AgentSwarmApi.credentials';
 import { AgentSwarmRabbitMqApi } from '../../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../../credentials/AgentSwarmRedisApi.credentials';
 import { OPERATIONS } from '../../../nodes/AgentSwarm/operations';
-import { CHAT_MODEL } from '../../../nodes/legacy/chatModel';
-import { RESOURCES } from '../../../nodes/legacy/descriptions';
-import { withWording } from '../../../nodes/legacy/frozenForm';
-import { MONITOR_TRIGGER } from '../../../nodes/legacy/monitorTrigger';
-import { RUN_IN_PARALLEL } from '../../../nodes/legacy/runInParallel';
-import { TRIGGER } from '../../../nodes/legacy/trigger';
-import { versionsWith } from '../../../nodes/shared/versions';
+import { CHAT_MODEL } from '../../../nodes/lib/legacyForms/chatModel';
+import { RESOURCES } from '../../../nodes/lib/legacyForms/descriptions';
+import { withWording } from '../../../nodes/lib/legacyForms/frozenForm';
+import { MONITOR_TRIGGER } from '../../../nodes/lib/legacyForms/monitorTrigger';
+import { RUN_IN_PARALLEL } from '../../../nodes/lib/legacyForms/runInParallel';
+import { TRIGGER } from '../../../nodes/lib/legacyForms/trigger';
+import { versionsWith } from '../../../nodes/lib/forms/versions';
 import { agentSwarm } from '../../../src/cli/program';
-import { ALERT_TYPES, PROBLEMS } from '../../../src/monitoring/problems/catalog';
-import { monitorSchema } from '../../../src/monitoring/settings';
-import type { AgentSwarmError } from '../../../src/core/errors';
-import { groupSchema } from '../../../src/domain/groups';
+import { ALERT_TYPES, PROBLEMS } from '../../../src/operations/monitoring/problems/catalog';
+import { monitorSchema } from '../../../src/operations/monitoring/settings';
+import type { AgentSwarmError } from '../../../src/base/core/errors';
+import { groupSchema } from '../../../src/base/domain/groups';
 import {
   brokerSchema,
   consumerSchema,
   dispatchSchema,
   payloadSchema,
   redisSchema,
-} from '../../../src/domain/settings';
-import type { DeliveryItem } from '../../../src/domain/host';
-import type { EventName } from '../../../src/domain/events';
-import type { Reason } from '../../../src/domain/task';
-import type { ChildReport } from '../../../src/groups/get';
-import { Keys } from '../../../src/redis/keys';
-import type { TaskReport } from '../../../src/tasks/getTask';
-import type { HistoryEvent } from '../../../src/tasks/history';
-import { OWN } from '../../../src/telemetry/attributes';
+} from '../../../src/base/domain/settings';
+import type { DeliveryItem } from '../../../src/base/domain/host';
+import type { EventName } from '../../../src/base/domain/events';
+import type { Reason } from '../../../src/base/domain/task';
+import type { ChildReport } from '../../../src/engine/groups/get';
+import { Keys } from '../../../src/base/redis/keys';
+import type { TaskReport } from '../../../src/engine/tasks/lookup/getTask';
+import type { HistoryEvent } from '../../../src/engine/tasks/lookup/history';
+import { OWN } from '../../../src/base/telemetry/attributes';
 import { descriptionOf, NODE_TYPES } from '../nodes/nodeTypes';
 import { fieldsIn, NEWEST_VERSION } from '../nodes/nodeVersions';
 import { textOf } from '../data/pages';
@@ -288,7 +288,7 @@ async function commands(words: readonly string[] = []): Promise<string[]> {
 /** Lists the metric names. Those outside the catalogue cannot be listed at run time, and come from the source code. */
 export const metricNames = () => [
   ...new Set(
-    textOf('src/monitoring/metrics.ts').match(
+    textOf('src/operations/monitoring/metrics.ts').match(
       /(?<=')(?:source|queue|tasks|callbacks|rate_limit|tenant|model|budget|wait|run)_\w+(?=')/g,
     ),
   ),

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-import type { recordResponder } from '../../../nodes/metering/responders';
+import type { recordResponder } from '../../../nodes/lib/metering/responders';
 import type { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import type * as engine from '../../../src';
 import type { agentSwarm } from '../../../src/cli/program';
@@ -93,10 +93,10 @@ export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
     if (!path) throw new Error(`Release ${version} has no module ${paths.join(' or ')}`);
     return load(join(source, path));
   };
-  const { closeIdlePublishers } = internal('rabbitmq/publisher') as {
+  const { closeIdlePublishers } = internal('base/rabbitmq/publisher', 'rabbitmq/publisher') as {
     closeIdlePublishers(): Promise<void>;
   };
-  const { closeIdleRedisClients } = internal('redis/client') as {
+  const { closeIdleRedisClients } = internal('base/redis/client', 'redis/client') as {
     closeIdleRedisClients(): Promise<void>;
   };
   pools.add(closeIdlePublishers).add(closeIdleRedisClients);
@@ -108,7 +108,12 @@ export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
       (internal('../nodes/RateLimitedChatModel/supplyModel') as Build).supplyModel(...given),
     ...(isSince('1.3.0', version) && {
       recordResponder: (...given) =>
-        (internal('../nodes/metering/responders') as Required<Build>).recordResponder(...given),
+        (
+          internal(
+            '../nodes/lib/metering/responders',
+            '../nodes/metering/responders',
+          ) as Required<Build>
+        ).recordResponder(...given),
     }),
     agentSwarm,
     internal,

@@ -1,4 +1,4 @@
-import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
+import { redisSchema, type RedisSettings } from '../../../src/base/domain/settings';
 import { rabbitMqCtl, type RabbitMqNode } from './rabbitMqNode';
 import type { RedisAddress } from './redisAddress';
 

@@ -1,4 +1,4 @@
-import type { Script } from '../../../src/redis/script';
+import type { Script } from '../../../src/base/redis/script';
 
 const CLOCK = "redis.call('TIME')";
 /** Removes the time from the arguments before the script reads the others. */

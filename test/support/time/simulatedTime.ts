@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 
-import { RateLimits, type RateLimitRedis } from '../../../src/rateLimiter/rateLimits';
-import type { Script } from '../../../src/redis/script';
-import { RedisClient, type ScriptArgument } from '../../../src/redis/client';
-import { redisSchema } from '../../../src/domain/settings';
+import { RateLimits, type RateLimitRedis } from '../../../src/llm/rateLimiter/rateLimits';
+import type { Script } from '../../../src/base/redis/script';
+import { RedisClient, type ScriptArgument } from '../../../src/base/redis/client';
+import { redisSchema } from '../../../src/base/domain/settings';
 import { inGivenTime } from './givenTime';
 import { integrationServers } from '../servers/integrationServers';
 import type { RedisAddress } from '../servers/redisAddress';

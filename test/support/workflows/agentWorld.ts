@@ -1,5 +1,5 @@
 import { rateLimiterFor, type RateLimiter } from '../../../src';
-import { closeIdleRedisClients } from '../../../src/redis/client';
+import { closeIdleRedisClients } from '../../../src/base/redis/client';
 import type { CredentialReference, ExecutionRecord } from '../n8n/n8nRecords';
 import { newestAgent } from '../n8n/newestAgent';
 import { NEWEST_VERSION } from '../nodes/nodeVersions';

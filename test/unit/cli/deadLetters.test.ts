@@ -1,16 +1,16 @@
-import { replaceAct } from '../../../src/actions/auditLog';
-import { discardMessages } from '../../../src/deadLetters/discard';
-import { replay } from '../../../src/deadLetters/replay';
-import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { type RedisClient, withRedisOf } from '../../../src/redis/client';
+import { withPublisher } from '../../../src/base/rabbitmq/publisher';
+import { type RedisClient, withRedisOf } from '../../../src/base/redis/client';
+import { discardMessages } from '../../../src/engine/deadLetters/discard';
+import { replay } from '../../../src/engine/deadLetters/replay';
+import { replaceAct } from '../../../src/operations/actions/auditLog';
 import { runCli } from '../../support/clients/cli';
 
 // Mock everything that connects: the default URLs may point to a developer's own servers.
-jest.mock('../../../src/actions/auditLog');
-jest.mock('../../../src/deadLetters/discard');
-jest.mock('../../../src/deadLetters/replay');
-jest.mock('../../../src/rabbitmq/publisher');
-jest.mock('../../../src/redis/client');
+jest.mock('../../../src/operations/actions/auditLog');
+jest.mock('../../../src/engine/deadLetters/discard');
+jest.mock('../../../src/engine/deadLetters/replay');
+jest.mock('../../../src/base/rabbitmq/publisher');
+jest.mock('../../../src/base/redis/client');
 
 beforeEach(() => {
   jest.resetAllMocks();

@@ -1,6 +1,6 @@
+import { rateLimitSchema } from '../../../src/base/domain/rateLimits';
 import { parallelTasks } from '../../../src/cli/top';
-import { rateLimitSchema } from '../../../src/domain/rateLimits';
-import type { QueueSnapshot, RateLimitSnapshot } from '../../../src/monitoring/snapshot';
+import type { QueueSnapshot, RateLimitSnapshot } from '../../../src/operations/monitoring/snapshot';
 
 /**
  * Counters for 100 tasks, each of which ran for 30 s and used two LLM requests, 1,000 input tokens and 200 output

@@ -10,7 +10,7 @@ import {
   readBrokerPart,
   readRedisCredential,
   readRedisPart,
-} from '../../../nodes/shared/credentialSettings';
+} from '../../../nodes/lib/forms/credentialSettings';
 import { swarmForm } from '../../support/nodes/credentials';
 
 const { properties } = new AgentSwarmApi();

@@ -1,7 +1,7 @@
 import { AgentSwarmApi } from '../../../credentials/AgentSwarmApi.credentials';
-import { readBrokerPart, readRedisPart } from '../../../nodes/shared/credentialSettings';
+import { readBrokerPart, readRedisPart } from '../../../nodes/lib/forms/credentialSettings';
+import { formatError } from '../../../src/base/core/errors';
 import { brokerSettings, redisSettings } from '../../../src/cli/options';
-import { formatError } from '../../../src/core/errors';
 
 const DEFAULTS = Object.fromEntries(
   new AgentSwarmApi().properties.map(({ name, default: value }) => [name, value as string]),

@@ -1,8 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { readExample } from '../../../scripts/demo/workflows';
-import { fieldsIn } from '../../../src/core/fields';
-import { bundledList, endpointNamed, findEntry } from '../../../src/costs/priceList';
+import { fieldsIn } from '../../../src/base/core/fields';
+import { bundledList, endpointNamed, findEntry } from '../../../src/llm/prices/priceList';
 import { CURRENT_MODELS } from '../../support/llm/provider/currentModels';
 
 const EXAMPLES = join(__dirname, '../../../examples');

@@ -1,6 +1,6 @@
 import type { INodeProperties } from 'n8n-workflow';
 
-import { flattenFields } from '../../../nodes/shared/fields';
+import { flattenFields } from '../../../nodes/lib/forms/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
 import { fieldsIn, NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import { OLD_RELEASE } from '../../support/releases/oldReleases';

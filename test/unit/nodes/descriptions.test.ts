@@ -1,6 +1,6 @@
 import { type INode, isExpression, Workflow } from 'n8n-workflow';
 
-import { flattenFields } from '../../../nodes/shared/fields';
+import { flattenFields } from '../../../nodes/lib/forms/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
 
 test.each(NODE_TYPES)(

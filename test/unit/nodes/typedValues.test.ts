@@ -8,17 +8,17 @@ import { readMonitorSettings } from '../../../nodes/AgentSwarmMonitorTrigger/tri
 import { triggerForm } from '../../../nodes/AgentSwarmTrigger/description';
 import { readMeteringPlan } from '../../../nodes/AgentSwarmTrigger/metering';
 import { readConsumerSettings } from '../../../nodes/AgentSwarmTrigger/settings';
-import { readBudgets } from '../../../nodes/metering/budgetFields';
+import { readBudgets } from '../../../nodes/lib/metering/budgetFields';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
-import { readGateSettings, readPrices } from '../../../nodes/metering/settings';
+import { readGateSettings, readPrices } from '../../../nodes/lib/metering/settings';
 import { form as parallelForm } from '../../../nodes/RunInParallel/description';
-import { swarmLimitOf } from '../../../nodes/executions/swarm';
+import { swarmLimitOf } from '../../../nodes/lib/executions/swarm';
 import {
   readBrokerCredential,
   readRedisCredential,
-} from '../../../nodes/shared/credentialSettings';
-import { type Form, propertiesOf, readFields } from '../../../nodes/shared/fields';
-import { atPath, Parameters } from '../../../nodes/shared/parameters';
+} from '../../../nodes/lib/forms/credentialSettings';
+import { type Form, propertiesOf, readFields } from '../../../nodes/lib/forms/fields';
+import { atPath, Parameters } from '../../../nodes/lib/forms/parameters';
 import { triggerParameters } from '../../support/nodes/nodeParameters';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 

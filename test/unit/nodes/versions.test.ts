@@ -9,7 +9,7 @@ import {
   Workflow,
 } from 'n8n-workflow';
 
-import { behaviourOf } from '../../../nodes/shared/versions';
+import { behaviourOf } from '../../../nodes/lib/forms/versions';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
 import { fieldsIn } from '../../support/nodes/nodeVersions';
 import {

@@ -7,10 +7,10 @@ import {
   warningsAbout,
   truncate,
 } from '../../../../src/internal';
-import { isTool } from '../../../internals/execution';
-import { field, type FormValues } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { behaviourOf } from '../../../shared/versions';
+import { field, type FormValues } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { requireRedis } from '../../credentials';
 import { oneByOne, type Operation, Run } from '../../operation';
 

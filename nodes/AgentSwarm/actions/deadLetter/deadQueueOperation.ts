@@ -10,12 +10,12 @@ import {
   type Operator,
   ValidationError,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../shared/credentials';
-import type { FieldLabels } from '../../../shared/errors';
-import { field, type Form, type FormValues, shownIf } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { FROM_LIST, queueField } from '../../../shared/queueFields';
-import { behaviourOf, since } from '../../../shared/versions';
+import { brokerOf } from '../../../lib/forms/credentials';
+import type { FieldLabels } from '../../../lib/forms/errors';
+import { field, type Form, type FormValues, shownIf } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { FROM_LIST, queueField } from '../../../lib/forms/queueFields';
+import { behaviourOf, since } from '../../../lib/forms/versions';
 import { redisIfChosen } from '../../credentials';
 import { oneByOne, type Operation, type OperationTexts, Run } from '../../operation';
 import { type Reach, reachOption } from '../../reach';

@@ -1,5 +1,5 @@
 import { type DeadLetter, discardDeadLetters, readOriginal } from '../../../../src/internal';
-import { isTool } from '../../../internals/execution';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
 

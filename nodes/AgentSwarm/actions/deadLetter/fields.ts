@@ -1,7 +1,7 @@
 import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src/internal';
-import { field, type FormValues, shownIf } from '../../../shared/fields';
-import { MINUTE_MS, toMs } from '../../../shared/parameters';
-import { fromAi } from '../../../shared/toolFields';
+import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
+import { MINUTE_MS, toMs } from '../../../lib/forms/parameters';
+import { fromAi } from '../../../lib/forms/toolFields';
 
 /** Dead-letter reasons, sorted by label. The reasons marked "(RabbitMQ)" come from the broker itself. */
 const REASONS = {

@@ -1,5 +1,5 @@
 import { getDeadLetter, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
+import { field } from '../../../lib/forms/fields';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';
 import { idFromAi } from './fields';

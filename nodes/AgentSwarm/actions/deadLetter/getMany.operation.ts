@@ -1,7 +1,7 @@
 import { browse, browseWhole } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { isTool } from '../../../internals/execution';
-import { behaviourOf } from '../../../shared/versions';
+import { field } from '../../../lib/forms/fields';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { limitFields } from '../../operation';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';

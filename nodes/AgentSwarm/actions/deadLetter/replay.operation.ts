@@ -3,9 +3,9 @@ import {
   replayDeadLetters,
   type ReplayOptions,
 } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { behaviourOf } from '../../../shared/versions';
+import { field } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { Reach } from '../../reach';
 import { unlessEmpty } from '../task/fields';

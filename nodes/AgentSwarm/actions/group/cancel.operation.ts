@@ -1,5 +1,5 @@
 import { cancelGroupAs } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
+import { field } from '../../../lib/forms/fields';
 import { passThroughOperation } from '../../operation';
 import { reachOption } from '../../reach';
 import { reportStop, stopOf } from '../../stop';

@@ -1,8 +1,8 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { groupIdIn, readGroupRecord, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { fromAi } from '../../../shared/toolFields';
+import { field } from '../../../lib/forms/fields';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { requireRedis } from '../../credentials';
 
 export const groupIdField = field.text(

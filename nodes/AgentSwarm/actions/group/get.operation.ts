@@ -1,7 +1,7 @@
 import { getGroup, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { fromAi } from '../../../shared/toolFields';
-import { behaviourOf } from '../../../shared/versions';
+import { field } from '../../../lib/forms/fields';
+import { fromAi } from '../../../lib/forms/toolFields';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { limitFields, oneByOne, type Operation, Run } from '../../operation';
 import { toolOptions } from '../../reach';

@@ -1,7 +1,7 @@
 import { payloadSchema } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { HOUR_MS } from '../../../shared/parameters';
-import { fromAi } from '../../../shared/toolFields';
+import { field } from '../../../lib/forms/fields';
+import { HOUR_MS } from '../../../lib/forms/parameters';
+import { fromAi } from '../../../lib/forms/toolFields';
 
 export const claimField = field.text(
   'Claim',

@@ -1,7 +1,7 @@
 import type { IBinaryData, IExecuteFunctions } from 'n8n-workflow';
 
 import { type LoadedPayload, loadPayload, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
+import { field } from '../../../lib/forms/fields';
 import { itemOperation } from '../../operation';
 import { reachOption } from '../../reach';
 import { claimField } from './fields';

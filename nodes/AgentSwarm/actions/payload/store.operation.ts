@@ -8,10 +8,10 @@ import {
   storePayload,
   ValidationError,
 } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { withLabel } from '../../../shared/errors';
-import { HOUR_MS, toMs } from '../../../shared/parameters';
-import { fromAi } from '../../../shared/toolFields';
+import { field } from '../../../lib/forms/fields';
+import { withLabel } from '../../../lib/forms/errors';
+import { HOUR_MS, toMs } from '../../../lib/forms/parameters';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { itemOperation } from '../../operation';
 import { timeToLiveField } from './fields';
 

@@ -1,9 +1,9 @@
 import { cancelAllAs, memoize, queueIdOfQueue, ValidationError } from '../../../../src/internal';
-import { readSender } from '../../../executions/calls';
-import { brokerOf } from '../../../shared/credentials';
-import { field } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { queueField, vhostField } from '../../../shared/queueFields';
+import { readSender } from '../../../lib/executions/calls';
+import { brokerOf } from '../../../lib/forms/credentials';
+import { field } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { queueField, vhostField } from '../../../lib/forms/queueFields';
 import { itemOperation } from '../../operation';
 
 export const cancelAllOperation = itemOperation({

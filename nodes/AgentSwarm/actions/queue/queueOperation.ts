@@ -1,8 +1,8 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import { memoize, type Operator, queueIdOfQueue, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { queueField, vhostField } from '../../../shared/queueFields';
+import { field } from '../../../lib/forms/fields';
+import { queueField, vhostField } from '../../../lib/forms/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';
 
 const fields = {

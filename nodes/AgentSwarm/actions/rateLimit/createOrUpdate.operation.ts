@@ -1,11 +1,11 @@
 import { ValidationError } from '../../../../src/internal';
-import { field, readFields } from '../../../shared/fields';
+import { field, readFields } from '../../../lib/forms/fields';
 import {
   limitsField,
   limitsOwnerOf,
   rateLimitField,
   readLimits,
-} from '../../../shared/rateLimitFields';
+} from '../../../lib/forms/rateLimitFields';
 import { rateLimitOperation } from './rateLimitOperation';
 
 const options = {

@@ -1,8 +1,8 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { isTool } from '../../../internals/execution';
-import { nearestAncestor } from '../../../internals/itemLineage';
-import { behaviourOf } from '../../../shared/versions';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { nearestAncestor } from '../../../lib/n8nInternals/runData/itemLineage';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { operationOf } from '../../operationOf';
 
 const WAIT = 'rateLimit.waitForCapacity';

@@ -1,5 +1,5 @@
 import { controlRateLimit } from '../../../../src/internal';
-import { noRateLimit } from '../../../shared/rateLimitErrors';
+import { noRateLimit } from '../../../lib/forms/rateLimitErrors';
 import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 /** Holds back new LLM requests. Requests that are already in flight continue. */

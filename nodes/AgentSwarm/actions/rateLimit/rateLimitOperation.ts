@@ -1,7 +1,7 @@
 import { type RateLimiter, rateLimiterFor } from '../../../../src/internal';
-import type { Form } from '../../../shared/fields';
-import { FROM_LIST } from '../../../shared/queueFields';
-import { rateLimitField, readRateLimitName } from '../../../shared/rateLimitFields';
+import type { Form } from '../../../lib/forms/fields';
+import { FROM_LIST } from '../../../lib/forms/queueFields';
+import { rateLimitField, readRateLimitName } from '../../../lib/forms/rateLimitFields';
 import { redisSettings } from '../../credentials';
 import type { Output } from '../../itemResults';
 import { itemOperation, type Operation, type OperationTexts, type Run } from '../../operation';

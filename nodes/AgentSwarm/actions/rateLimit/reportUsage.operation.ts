@@ -14,14 +14,14 @@ import {
   type Used,
   ValidationError,
 } from '../../../../src/internal';
-import { liveTokenOf } from '../../../executions/deliveryFinder';
-import { isTest } from '../../../internals/execution';
-import { CostReports } from '../../../metering/reports/costReports';
-import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
-import { atPath, hasExpression, toMs } from '../../../shared/parameters';
-import { noRateLimit } from '../../../shared/rateLimitErrors';
-import { rateLimitField } from '../../../shared/rateLimitFields';
-import { behaviourOf } from '../../../shared/versions';
+import { liveTokenOf } from '../../../lib/executions/deliveryFinder';
+import { field, type FormValues, propertiesOf, toSettings } from '../../../lib/forms/fields';
+import { atPath, hasExpression, toMs } from '../../../lib/forms/parameters';
+import { noRateLimit } from '../../../lib/forms/rateLimitErrors';
+import { rateLimitField } from '../../../lib/forms/rateLimitFields';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { CostReports } from '../../../lib/metering/reports/costReports';
+import { isTest } from '../../../lib/n8nInternals/runningExecution/execution';
 import { redisSettings } from '../../credentials';
 import { itemOperation } from '../../operation';
 import { earlierReservation } from './earlierReservation';

@@ -1,6 +1,6 @@
 import { controlRateLimit } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { noRateLimit } from '../../../shared/rateLimitErrors';
+import { field } from '../../../lib/forms/fields';
+import { noRateLimit } from '../../../lib/forms/rateLimitErrors';
 import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 export const resumeOperation = rateLimitOperation({

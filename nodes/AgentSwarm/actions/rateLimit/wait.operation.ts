@@ -7,17 +7,17 @@ import {
   waitForReservation,
   writeReservation,
 } from '../../../../src/internal';
-import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
-import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../shared/parameters';
-import { isStartedByTask } from '../../../executions/deliveryFinder';
-import { refusalError } from '../../../shared/rateLimitErrors';
+import { field, type FormValues, propertiesOf, toSettings } from '../../../lib/forms/fields';
+import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../lib/forms/parameters';
+import { isStartedByTask } from '../../../lib/executions/deliveryFinder';
+import { refusalError } from '../../../lib/forms/rateLimitErrors';
 import {
   limitsIfNewField,
   limitsOwnerOf,
   MAX_WAIT_MINUTES,
   rateLimitField,
   readLimits,
-} from '../../../shared/rateLimitFields';
+} from '../../../lib/forms/rateLimitFields';
 import { taskField } from '../task/fields';
 import { rateLimitOperation } from './rateLimitOperation';
 

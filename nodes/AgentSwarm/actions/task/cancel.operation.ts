@@ -8,11 +8,11 @@ import {
   outlastTimestamps,
   type WithRedis,
 } from '../../../../src/internal';
-import { readSender } from '../../../executions/calls';
-import { readTaskOwner } from '../../../executions/taskOwner';
-import { field } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { behaviourOf } from '../../../shared/versions';
+import { readSender } from '../../../lib/executions/calls';
+import { readTaskOwner } from '../../../lib/executions/taskOwner';
+import { field } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { passThroughOperation } from '../../operation';
 import { reportStop, stopOf } from '../../stop';
 import { readCancelTarget, targetFields, targetOptions } from './target';

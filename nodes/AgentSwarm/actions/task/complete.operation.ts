@@ -7,15 +7,15 @@ import {
   type Json,
   reportOutcomeWithRetry,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../executions/deliveryFinder';
-import { beforeExecutionEnd, endOf } from '../../../executions/executionEnd';
-import { refusalsIn, refuseResult } from '../../../executions/refusedResults';
-import { flowContextOf } from '../../../internals/executionRecord';
-import { withoutDelivery } from '../../../executions/taskOutputs';
-import { field } from '../../../shared/fields';
-import { readSchema } from '../../../shared/schemas';
-import { behaviourOf } from '../../../shared/versions';
-import { fromAi } from '../../../shared/toolFields';
+import { tokenIn } from '../../../lib/executions/deliveryFinder';
+import { beforeExecutionEnd, endOf } from '../../../lib/executions/executionEnd';
+import { refusalsIn, refuseResult } from '../../../lib/executions/refusedResults';
+import { flowContextOf } from '../../../lib/n8nInternals/otherExecutions/executionRecord';
+import { withoutDelivery } from '../../../lib/executions/taskOutputs';
+import { field } from '../../../lib/forms/fields';
+import { readSchema } from '../../../lib/forms/schemas';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { fileWatcher } from '../../files';
 import { unlessEmpty } from './fields';
 import { outcomeOperation } from './outcomeOperation';

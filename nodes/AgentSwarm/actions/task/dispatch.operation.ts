@@ -1,8 +1,8 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { countEarlier, isSubWorkflow, readSender } from '../../../executions/calls';
-import { readTaskOwner } from '../../../executions/taskOwner';
-import { behaviourOf } from '../../../shared/versions';
+import { countEarlier, isSubWorkflow, readSender } from '../../../lib/executions/calls';
+import { readTaskOwner } from '../../../lib/executions/taskOwner';
+import { behaviourOf } from '../../../lib/forms/versions';
 import {
   dispatch,
   type DispatchRequest,
@@ -22,7 +22,7 @@ import {
   withCounts,
   withPublisher,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../shared/credentials';
+import { brokerOf } from '../../../lib/forms/credentials';
 import {
   field,
   type FormValues,
@@ -30,16 +30,22 @@ import {
   readFields,
   shownIf,
   toSettings,
-} from '../../../shared/fields';
-import { readDataSchema } from '../../../shared/schemas';
+} from '../../../lib/forms/fields';
+import { readDataSchema } from '../../../lib/forms/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
-import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
-import { isTest, isTool } from '../../../internals/execution';
-import { readLocalTime } from '../../../shared/localTime';
-import { retiredFields } from '../../../shared/retiredFields';
-import { fromAi } from '../../../shared/toolFields';
-import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
-import { keepSamples } from '../../../executions/samples';
+import { HOUR_MS, KIB, type Parameters, toMs } from '../../../lib/forms/parameters';
+import { isTest, isTool } from '../../../lib/n8nInternals/runningExecution/execution';
+import { readLocalTime } from '../../../lib/forms/localTime';
+import { retiredFields } from '../../../lib/forms/retiredFields';
+import { fromAi } from '../../../lib/forms/toolFields';
+import {
+  earlierKeys,
+  placeOf,
+  readOrigin,
+  readRound,
+  readTrace,
+} from '../../../lib/executions/origin';
+import { keepSamples } from '../../../lib/executions/samples';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';

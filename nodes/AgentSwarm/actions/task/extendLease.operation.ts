@@ -1,6 +1,6 @@
 import { extendLease, MAX_LEASE_MS } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { toTime } from '../../../shared/parameters';
+import { field } from '../../../lib/forms/fields';
+import { toTime } from '../../../lib/forms/parameters';
 import { taskOperation } from './outcomeOperation';
 
 const DEFAULT_SECONDS = 300;

@@ -1,10 +1,10 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import type { RunError } from '../../../../src/internal';
-import { readRunError } from '../../../executions/runError';
-import { field } from '../../../shared/fields';
-import { toMs } from '../../../shared/parameters';
-import { fromAi } from '../../../shared/toolFields';
+import { readRunError } from '../../../lib/executions/runError';
+import { field } from '../../../lib/forms/fields';
+import { toMs } from '../../../lib/forms/parameters';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { outcomeOperation } from './outcomeOperation';
 
 const NO_ERROR = { name: 'Fail', message: 'Task: Fail was called for an item without an error' };

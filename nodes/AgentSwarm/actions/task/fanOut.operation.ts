@@ -13,12 +13,12 @@ import {
   countEarlier,
   isSubWorkflow,
   outermostExecution,
-} from '../../../executions/calls';
-import { originOfExecution, placeOf } from '../../../executions/origin';
-import { isTool } from '../../../internals/execution';
-import { brokerOf } from '../../../shared/credentials';
-import { hintOnce } from '../../../shared/hints';
-import { behaviourOf } from '../../../shared/versions';
+} from '../../../lib/executions/calls';
+import { originOfExecution, placeOf } from '../../../lib/executions/origin';
+import { brokerOf } from '../../../lib/forms/credentials';
+import { hintOnce } from '../../../lib/forms/hints';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { failedItem } from '../../itemResults';
 import { type Operation, Run } from '../../operation';
 import { fanOutForm } from './fanOutForm';

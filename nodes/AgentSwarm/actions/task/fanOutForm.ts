@@ -1,8 +1,8 @@
 import { BUDGET_LABELS, groupSchema } from '../../../../src/internal';
-import { dollarsField } from '../../../shared/dollars';
-import { field, shownIf } from '../../../shared/fields';
-import { MINUTE_MS } from '../../../shared/parameters';
-import { fromAi } from '../../../shared/toolFields';
+import { dollarsField } from '../../../lib/forms/dollars';
+import { field, shownIf } from '../../../lib/forms/fields';
+import { MINUTE_MS } from '../../../lib/forms/parameters';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { listOptions } from './fanOutList';
 import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';
 

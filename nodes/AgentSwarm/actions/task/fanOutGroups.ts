@@ -8,22 +8,22 @@ import {
   groupSchema,
   splitList,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../executions/deliveryFinder';
-import { groupSourceOf } from '../../../executions/groupSource';
-import { readTrace } from '../../../executions/origin';
-import { keepSamples } from '../../../executions/samples';
-import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
+import { tokenIn } from '../../../lib/executions/deliveryFinder';
+import { groupSourceOf } from '../../../lib/executions/groupSource';
+import { readTrace } from '../../../lib/executions/origin';
+import { keepSamples } from '../../../lib/executions/samples';
+import { rootExecutionOf, swarmLimitOf } from '../../../lib/executions/swarm';
 import {
   type Field,
   type Form,
   type FormValues,
   propertiesOf,
   toSettings,
-} from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { MINUTE_MS } from '../../../shared/parameters';
-import { readDataSchema } from '../../../shared/schemas';
-import { behaviourOf } from '../../../shared/versions';
+} from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { MINUTE_MS } from '../../../lib/forms/parameters';
+import { readDataSchema } from '../../../lib/forms/schemas';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { failedItem } from '../../itemResults';

@@ -13,10 +13,10 @@ import {
   ValidationError,
   withinStack,
 } from '../../../../src/internal';
-import { deliveryOf } from '../../../executions/deliveryFinder';
-import { isTool } from '../../../internals/execution';
-import { field } from '../../../shared/fields';
-import type { Read } from '../../../shared/parameters';
+import { deliveryOf } from '../../../lib/executions/deliveryFinder';
+import { field } from '../../../lib/forms/fields';
+import type { Read } from '../../../lib/forms/parameters';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import type { Run } from '../../operation';
 import { unlessEmpty, withoutDelivery } from './fields';
 import { entriesOf, entriesOfItem, type Notify } from './planEntries';

@@ -1,11 +1,11 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import { isBlank, isObject, MAX_ROUNDS } from '../../../../src/internal';
-import { deliveryOf } from '../../../executions/deliveryFinder';
-import { field, type FormValues, shownIf } from '../../../shared/fields';
-import { queueField } from '../../../shared/queueFields';
-import { dataSchemaFields } from '../../../shared/schemas';
-import { behaviourOf } from '../../../shared/versions';
+import { deliveryOf } from '../../../lib/executions/deliveryFinder';
+import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
+import { queueField } from '../../../lib/forms/queueFields';
+import { dataSchemaFields } from '../../../lib/forms/schemas';
+import { behaviourOf } from '../../../lib/forms/versions';
 
 /**
  * Returns the fields that select a task's destination, a queue or an exchange. The arguments are the fields'

@@ -1,6 +1,6 @@
 import { claimsOfResult, parseQueueId, viewTask } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { behaviourOf } from '../../../shared/versions';
+import { field } from '../../../lib/forms/fields';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { itemOperation } from '../../operation';
 import { trimForTool } from '../../tools';
 import { readTarget, targetFields, targetOptions } from './target';

@@ -8,10 +8,10 @@ import {
   ValidationError,
   withPublisher,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../shared/credentials';
-import { field } from '../../../shared/fields';
-import { fromAi } from '../../../shared/toolFields';
-import { readTrace } from '../../../executions/origin';
+import { brokerOf } from '../../../lib/forms/credentials';
+import { field } from '../../../lib/forms/fields';
+import { fromAi } from '../../../lib/forms/toolFields';
+import { readTrace } from '../../../lib/executions/origin';
 import { fileWatcher } from '../../files';
 import { destinationFields, destinationOf, taskField, unlessEmpty } from './fields';
 import { taskOperation } from './outcomeOperation';

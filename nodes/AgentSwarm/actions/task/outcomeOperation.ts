@@ -7,10 +7,10 @@ import {
   reportOutcomeWithRetry,
   type WithRedis,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../executions/deliveryFinder';
-import { field, type Form } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { fromAi } from '../../../shared/toolFields';
+import { tokenIn } from '../../../lib/executions/deliveryFinder';
+import { field, type Form } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { fromAi } from '../../../lib/forms/toolFields';
 import {
   type Operation,
   type OperationTexts,

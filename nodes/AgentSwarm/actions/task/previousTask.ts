@@ -1,9 +1,9 @@
 import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
 
 import { type KeyScope, perObject, type SentTask, ValidationError } from '../../../../src/internal';
-import { isTool } from '../../../internals/execution';
-import { type Ancestor, nearestAncestor } from '../../../internals/itemLineage';
-import type { Read } from '../../../shared/parameters';
+import type { Read } from '../../../lib/forms/parameters';
+import { type Ancestor, nearestAncestor } from '../../../lib/n8nInternals/runData/itemLineage';
+import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { operationOf } from '../../operationOf';
 
 const RETURN_TASKS = [

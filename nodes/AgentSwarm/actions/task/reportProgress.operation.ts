@@ -1,7 +1,7 @@
 import { readPercent, reportProgress, ValidationError } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { hintOnce } from '../../../shared/hints';
-import { fromAi } from '../../../shared/toolFields';
+import { field } from '../../../lib/forms/fields';
+import { hintOnce } from '../../../lib/forms/hints';
+import { fromAi } from '../../../lib/forms/toolFields';
 import { taskOperation } from './outcomeOperation';
 
 /**

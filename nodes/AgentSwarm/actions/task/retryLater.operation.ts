@@ -1,6 +1,6 @@
 import { MAX_DELAY_MS } from '../../../../src/internal';
-import { field } from '../../../shared/fields';
-import { MINUTE_MS, toTime } from '../../../shared/parameters';
+import { field } from '../../../lib/forms/fields';
+import { MINUTE_MS, toTime } from '../../../lib/forms/parameters';
 import { outcomeOperation, reasonField } from './outcomeOperation';
 
 const delay = field.number(

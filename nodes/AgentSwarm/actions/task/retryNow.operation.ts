@@ -7,10 +7,10 @@ import {
   retryTasks,
   type RetryVerdict,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../executions/deliveryFinder';
+import { tokenIn } from '../../../lib/executions/deliveryFinder';
 import { itemOperation } from '../../operation';
-import { field } from '../../../shared/fields';
-import { behaviourOf } from '../../../shared/versions';
+import { field } from '../../../lib/forms/fields';
+import { behaviourOf } from '../../../lib/forms/versions';
 import { readTarget, targetFields, targetOptions } from './target';
 
 const fields = {

@@ -15,11 +15,11 @@ import {
   ValidationError,
   type WithRedis,
 } from '../../../../src/internal';
-import { genuineToken, tokenIn } from '../../../executions/deliveryFinder';
-import { field, type FormValues, shownIf } from '../../../shared/fields';
-import { queueField, vhostField } from '../../../shared/queueFields';
-import { behaviourOf } from '../../../shared/versions';
-import { fromAi } from '../../../shared/toolFields';
+import { genuineToken, tokenIn } from '../../../lib/executions/deliveryFinder';
+import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
+import { queueField, vhostField } from '../../../lib/forms/queueFields';
+import { behaviourOf } from '../../../lib/forms/versions';
+import { fromAi } from '../../../lib/forms/toolFields';
 import type { ForItem, Run, WithOptions } from '../../operation';
 import { reachOption } from '../../reach';
 import { taskField } from './fields';

@@ -1,12 +1,12 @@
 import type { FC } from 'hono/jsx';
 
-import { formatDollars } from '../../../costs/format';
-import { monthOf } from '../../../costs/periods';
-import { type BudgetUse, readBudgets } from '../../../costs/report';
-import { readCurrentBudgets } from '../../../costs/today';
-import { adviceOf } from '../../../domain/advice';
-import { BUDGET_SHARE } from '../../../monitoring/snapshot';
-import type { RedisClient } from '../../../redis/client';
+import { adviceOf } from '../../../base/domain/advice';
+import type { RedisClient } from '../../../base/redis/client';
+import { formatDollars } from '../../../llm/costReports/format';
+import { type BudgetUse, readBudgets } from '../../../llm/costReports/report';
+import { readCurrentBudgets } from '../../../llm/costReports/today';
+import { monthOf } from '../../../llm/spending/periods';
+import { BUDGET_SHARE } from '../../../operations/monitoring/snapshot';
 import { Card, Empty } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { link, type Params } from '../ui/links';

@@ -1,11 +1,11 @@
 import type { FC } from 'hono/jsx';
 
-import { counted, sum } from '../../../core/format';
-import type { DailyCost, Forecast } from '../../../costs/dailyCosts';
-import { formatCost, formatDollars } from '../../../costs/format';
-import { DAYS_KEPT } from '../../../costs/history';
-import { addDays, daysBetween } from '../../../costs/periods';
-import type { Breakdown } from '../../../costs/report';
+import { counted, sum } from '../../../base/core/format';
+import type { DailyCost, Forecast } from '../../../llm/costReports/dailyCosts';
+import { formatCost, formatDollars } from '../../../llm/costReports/format';
+import type { Breakdown } from '../../../llm/costReports/report';
+import { DAYS_KEPT } from '../../../llm/spending/history';
+import { addDays, daysBetween } from '../../../llm/spending/periods';
 import { Card } from '../ui/cards';
 import { columnAt, Columns, Legend, Plot, scaleFor } from '../ui/charts';
 import { dayTitle, type Period } from './period';

@@ -1,7 +1,7 @@
-import { type CsvValue, formatCsv } from '../../../core/csv';
-import { sum } from '../../../core/format';
-import type { RangeReport } from '../../../costs/rangeReport';
-import { DOLLAR, type UsageReport } from '../../../domain/usage';
+import { type CsvValue, formatCsv } from '../../../base/core/csv';
+import { sum } from '../../../base/core/format';
+import { DOLLAR, type UsageReport } from '../../../base/domain/usage';
+import type { RangeReport } from '../../../llm/costReports/rangeReport';
 
 export const DIMENSIONS = ['tenant', 'workflow', 'model', 'queue'] as const;
 

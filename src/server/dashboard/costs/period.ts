@@ -1,7 +1,12 @@
-import { type CostPeriod, type DateRange, rangeOf, readDay } from '../../../costs/dateRange';
-import { addDays, dayIn, monthOf } from '../../../costs/periods';
-import { readTimeZones } from '../../../costs/today';
-import type { RedisClient } from '../../../redis/client';
+import type { RedisClient } from '../../../base/redis/client';
+import {
+  type CostPeriod,
+  type DateRange,
+  rangeOf,
+  readDay,
+} from '../../../llm/costReports/dateRange';
+import { readTimeZones } from '../../../llm/costReports/today';
+import { addDays, dayIn, monthOf } from '../../../llm/spending/periods';
 import { type Fields, oneOf } from '../forms';
 import type { Params } from '../ui/links';
 

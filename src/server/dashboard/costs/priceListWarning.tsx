@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
-import { priceListWarning } from '../../../costs/format';
-import type { UsageReport } from '../../../domain/usage';
+import type { UsageReport } from '../../../base/domain/usage';
+import { priceListWarning } from '../../../llm/costReports/format';
 import { Note } from '../ui/cards';
 
 /** Shows a warning if the costs were calculated from an outdated price list. */

@@ -1,8 +1,8 @@
-import { bookAbandonedRequests } from '../../../costs/inFlight';
-import { readCostRange } from '../../../costs/rangeReport';
+import { readCostRange } from '../../../llm/costReports/rangeReport';
+import { bookAbandonedRequests } from '../../../llm/spending/inFlight';
 import type { App, Dashboard } from '../dashboard';
 import { offsetOf, oneOf } from '../forms';
-import { Problems } from '../overview/problemList';
+import { Problems } from '../problemList';
 import { costCsv, defaultDimension, DIMENSIONS } from './csv';
 import { readPeriod } from './period';
 import { costListScreen, costScreen, LISTS } from './screen';

@@ -1,15 +1,19 @@
 import type { FC } from 'hono/jsx';
 
-import { compact, figure } from '../../../core/format';
-import { type Forecast, forecastOf, readDailyCosts } from '../../../costs/dailyCosts';
-import { formatDollars } from '../../../costs/format';
-import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../../costs/history';
-import { addDays, addMonths, dayIn, monthOf } from '../../../costs/periods';
-import { type RangeReport, readCostRange, warningsAbout } from '../../../costs/rangeReport';
-import { readCosts } from '../../../costs/report';
-import { readToday } from '../../../costs/today';
-import type { UsageReport } from '../../../domain/usage';
-import type { RedisClient } from '../../../redis/client';
+import { compact, figure } from '../../../base/core/format';
+import type { UsageReport } from '../../../base/domain/usage';
+import type { RedisClient } from '../../../base/redis/client';
+import { type Forecast, forecastOf, readDailyCosts } from '../../../llm/costReports/dailyCosts';
+import { formatDollars } from '../../../llm/costReports/format';
+import {
+  type RangeReport,
+  readCostRange,
+  warningsAbout,
+} from '../../../llm/costReports/rangeReport';
+import { readCosts } from '../../../llm/costReports/report';
+import { readToday } from '../../../llm/costReports/today';
+import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../../llm/spending/history';
+import { addDays, addMonths, dayIn, monthOf } from '../../../llm/spending/periods';
 import { REFRESH_MS, type Screen } from '../frame';
 import { Callout, Card, Note, Stat, Stats } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';

@@ -1,11 +1,11 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { figure } from '../../../core/format';
-import { formatCost } from '../../../costs/format';
-import { type Breakdown, readCostlyTasks } from '../../../costs/report';
-import type { UsageReport } from '../../../domain/usage';
-import type { RedisClient } from '../../../redis/client';
-import { describeTasks } from '../../../tasks/lists/describeTasks';
+import { figure } from '../../../base/core/format';
+import type { UsageReport } from '../../../base/domain/usage';
+import type { RedisClient } from '../../../base/redis/client';
+import { describeTasks } from '../../../engine/tasks/lists/describeTasks';
+import { formatCost } from '../../../llm/costReports/format';
+import { type Breakdown, readCostlyTasks } from '../../../llm/costReports/report';
 import { Empty } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { link } from '../ui/links';

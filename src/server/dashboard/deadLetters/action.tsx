@@ -1,9 +1,9 @@
 import type { FC } from 'hono/jsx';
 
-import { counted, figure } from '../../../core/format';
-import { describeLeftAlone, type LeftAlone } from '../../../deadLetters/sources';
-import { describeSuperseded } from '../../../deadLetters/superseded';
-import { shortId } from '../../../domain/taskTitle';
+import { counted, figure } from '../../../base/core/format';
+import { shortId } from '../../../base/domain/taskTitle';
+import { describeLeftAlone, type LeftAlone } from '../../../engine/deadLetters/sources';
+import { describeSuperseded } from '../../../engine/deadLetters/superseded';
 import { Note } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { ActionButton, Hidden, LinkButton } from '../ui/controls';

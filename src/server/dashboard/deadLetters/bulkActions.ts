@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
-import { discardDeadLetters, replayDeadLetters } from '../../../actions/deadLetters';
-import type { Operator } from '../../../actions/operator';
-import { formatError } from '../../../core/errors';
-import { setNewest } from '../../../core/maps';
-import { browse, type DeadLetterFilter } from '../../../deadLetters/browse';
-import type { DeadLetterQueue, DeadLetterSummary } from '../../../deadLetters/deadLetter';
+import { formatError } from '../../../base/core/errors';
+import { setNewest } from '../../../base/core/maps';
+import { browse, type DeadLetterFilter } from '../../../engine/deadLetters/browse';
+import type { DeadLetterQueue, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
+import { discardDeadLetters, replayDeadLetters } from '../../../operations/actions/deadLetters';
+import type { Operator } from '../../../operations/actions/operator';
 import type { Selection } from './selection';
 
 export type ActionKind = 'replay' | 'discard';

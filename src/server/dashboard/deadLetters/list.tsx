@@ -1,12 +1,12 @@
 import type { FC } from 'hono/jsx';
 
-import { counted, figure } from '../../../core/format';
-import type { Browsed } from '../../../deadLetters/browse';
-import { describeLeftAlone } from '../../../deadLetters/sources';
-import { type CauseCount, describeCause } from '../../../domain/failures';
-import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
-import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
-import type { QueueSnapshot } from '../../../monitoring/snapshot';
+import { counted, figure } from '../../../base/core/format';
+import type { Browsed } from '../../../engine/deadLetters/browse';
+import { describeLeftAlone } from '../../../engine/deadLetters/sources';
+import { type CauseCount, describeCause } from '../../../base/failures/classify';
+import type { DeadLetter, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
+import { readableName, shortId, titleOf } from '../../../base/domain/taskTitle';
+import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
 import { Card, Empty, Note } from '../ui/cards';
 import { FilterBar, Hidden, LinkButton } from '../ui/controls';
 import { link } from '../ui/links';

@@ -1,8 +1,8 @@
-import { currentTime } from '../../../core/time';
-import { browse } from '../../../deadLetters/browse';
-import { sourceResultOf } from '../../../monitoring/snapshot';
-import { type TaskReport, viewTask } from '../../../tasks/getTask';
-import { locate } from '../../../tasks/locate';
+import { currentTime } from '../../../base/core/time';
+import { browse } from '../../../engine/deadLetters/browse';
+import { type TaskReport, viewTask } from '../../../engine/tasks/lookup/getTask';
+import { locate } from '../../../engine/tasks/lookup/locate';
+import { sourceResultOf } from '../../../operations/monitoring/snapshot';
 import type { Dashboard } from '../dashboard';
 import type { BulkAction, Followed } from './bulkActions';
 import { sourceOf } from './selection';

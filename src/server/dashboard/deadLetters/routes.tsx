@@ -1,11 +1,11 @@
 import type { Context } from 'hono';
 
-import { RejectedError } from '../../../core/errors';
-import { browseForDisplay, browseWhole, copyDeadLetters } from '../../../deadLetters/browse';
-import { formatDeadLetterJson } from '../../../deadLetters/copy';
-import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
-import { deadLettersOf } from '../../../deadLetters/sources';
-import { isSuperseded, shownFingerprint } from '../../../deadLetters/superseded';
+import { RejectedError } from '../../../base/core/errors';
+import { browseForDisplay, browseWhole, copyDeadLetters } from '../../../engine/deadLetters/browse';
+import { formatDeadLetterJson } from '../../../engine/deadLetters/copy';
+import type { DeadLetter, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
+import { deadLettersOf } from '../../../engine/deadLetters/sources';
+import { isSuperseded, shownFingerprint } from '../../../engine/deadLetters/superseded';
 import type { App, Dashboard } from '../dashboard';
 import {
   NOTHING_SELECTED,

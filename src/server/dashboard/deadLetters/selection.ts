@@ -1,7 +1,7 @@
-import type { DeadLetterFilter } from '../../../deadLetters/browse';
-import type { DeadLetterQueue } from '../../../deadLetters/deadLetter';
-import { deadQueueBehind, type RegisteredQueue } from '../../../queues/queues';
-import { readSwarm } from '../../../swarms/swarm';
+import type { DeadLetterFilter } from '../../../engine/deadLetters/browse';
+import type { DeadLetterQueue } from '../../../engine/deadLetters/deadLetter';
+import { deadQueueBehind, type RegisteredQueue } from '../../../engine/queues/queues';
+import { readSwarm } from '../../../operations/swarmTree/swarm';
 import type { Dashboard } from '../dashboard';
 import { readRetryable } from '../swarms/retryable';
 import { withScope } from '../swarms/scope';

@@ -1,9 +1,9 @@
-import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
-import { parseMembership } from '../../../domain/groups';
-import { HEADER } from '../../../domain/names';
-import { isAwaited } from '../../../groups/reopen';
-import type { WithRedis } from '../../../redis/client';
-import { type Position, positionOfKey } from '../../../swarms/group';
+import { parseMembership } from '../../../base/domain/groups';
+import { HEADER } from '../../../base/domain/names';
+import type { WithRedis } from '../../../base/redis/client';
+import type { DeadLetter, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
+import { isAwaited } from '../../../engine/groups/reopen';
+import { type Position, positionOfKey } from '../../../operations/swarmTree/group';
 
 /** The dead letter of a subtask. */
 export interface DeadSubtask extends Position {

@@ -1,8 +1,8 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { compact, counted, figure, sum } from '../../../core/format';
-import { currentTime } from '../../../core/time';
-import type { QueueMinutes } from '../../../monitoring/minutes';
+import { compact, counted, figure, sum } from '../../../base/core/format';
+import { currentTime } from '../../../base/core/time';
+import type { QueueMinutes } from '../../../operations/monitoring/minutes';
 import { type Fields, oneOf } from '../forms';
 import { REFRESH_MS } from '../frame';
 import { Card } from '../ui/cards';

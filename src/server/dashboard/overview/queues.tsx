@@ -1,9 +1,9 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { counted, figure } from '../../../core/format';
-import type { QueueSnapshot } from '../../../monitoring/snapshot';
-import { type QueueCondition, queueStatus } from '../../../monitoring/statusLabels';
-import { QUEUE_COLUMNS, type TaskCounts } from '../../../tasks/lists/queueCounts';
+import { counted, figure } from '../../../base/core/format';
+import { QUEUE_COLUMNS, type TaskCounts } from '../../../operations/monitoring/queueCounts';
+import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
+import { type QueueCondition, queueStatus } from '../../../operations/monitoring/statusLabels';
 import { Card, Empty } from '../ui/cards';
 import { Sparkline } from '../ui/charts';
 import { PauseButton } from '../ui/controls';

@@ -1,10 +1,10 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { counted, figure, sum } from '../../../core/format';
-import { readQueueMinutes, readRateLimitMinutes } from '../../../monitoring/minutes';
-import type { QueueSnapshot } from '../../../monitoring/snapshot';
-import type { TaskCounts } from '../../../tasks/lists/queueCounts';
-import type { RedisClient } from '../../../redis/client';
+import { counted, figure, sum } from '../../../base/core/format';
+import { readQueueMinutes, readRateLimitMinutes } from '../../../operations/monitoring/minutes';
+import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
+import type { TaskCounts } from '../../../operations/monitoring/queueCounts';
+import type { RedisClient } from '../../../base/redis/client';
 import { PriceListWarning } from '../costs/priceListWarning';
 import type { App, Dashboard } from '../dashboard';
 import { rateLimitToChart, TokenChart } from '../rateLimits';
@@ -15,7 +15,7 @@ import { link } from '../ui/links';
 import { STATES } from '../ui/state';
 import type { Status } from '../watcher';
 import { HourPicker, hoursOf, refreshFor, ThroughputChart } from './charts';
-import { Verdict } from './problemList';
+import { Verdict } from '../problemList';
 import { Queues } from './queues';
 import { CostToday } from './usage';
 

@@ -1,16 +1,16 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { compact, counted, figure, sum } from '../../../core/format';
-import { readRateLimitMinutes } from '../../../monitoring/minutes';
-import { hasUsage, type Snapshot } from '../../../monitoring/snapshot';
+import { compact, counted, figure, sum } from '../../../base/core/format';
+import { readRateLimitMinutes } from '../../../operations/monitoring/minutes';
+import { hasUsage, type Snapshot } from '../../../operations/monitoring/snapshot';
 import { BudgetCard, TOP_BUDGETS } from '../costs/budgets';
 import { PriceListWarning } from '../costs/priceListWarning';
 import type { App, Dashboard } from '../dashboard';
+import { Verdict } from '../problemList';
 import { RateLimitTable, rateLimitToChart, RequestChart } from '../rateLimits';
 import { Empty, Stat, Stats } from '../ui/cards';
 import { Cost } from '../ui/cost';
 import { HourPicker, hoursOf, refreshFor } from './charts';
-import { Verdict } from './problemList';
 
 /** Registers the overview of a dashboard without RabbitMQ: problems, today's cost, budgets and rate limits. */
 export function usageOverviewRoutes(app: App, dashboard: Dashboard): void {

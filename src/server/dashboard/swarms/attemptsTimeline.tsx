@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
-import { currentTime } from '../../../core/time';
-import type { TaskAttempt } from '../../../tasks/attempts';
+import { currentTime } from '../../../base/core/time';
+import type { TaskAttempt } from '../../../engine/tasks/lookup/attempts';
 import { Grid, Spans, timeAxis } from './lane';
 import { spansOf } from './spans';
 

@@ -1,13 +1,13 @@
 import type { FC } from 'hono/jsx';
 
-import { figure } from '../../../core/format';
-import { parseMembership, readJoinKey } from '../../../domain/groups';
-import type { TaskRecord } from '../../../redis/taskRecord';
-import type { SwarmChild } from '../../../swarms/children';
-import { positionOfKey, type SwarmGroup } from '../../../swarms/group';
-import { childName, swarmName } from '../../../swarms/names';
-import { readSwarm, SUMMARY_LIMITS, type Swarm } from '../../../swarms/swarm';
-import { groupsIn, idOf } from '../../../swarms/tree';
+import { figure } from '../../../base/core/format';
+import { parseMembership, readJoinKey } from '../../../base/domain/groups';
+import type { TaskRecord } from '../../../base/redis/taskRecord';
+import type { SwarmChild } from '../../../operations/swarmTree/children';
+import { positionOfKey, type SwarmGroup } from '../../../operations/swarmTree/group';
+import { childName, swarmName } from '../../../operations/swarmTree/names';
+import { readSwarm, SUMMARY_LIMITS, type Swarm } from '../../../operations/swarmTree/swarm';
+import { groupsIn, idOf } from '../../../operations/swarmTree/tree';
 import type { Dashboard } from '../dashboard';
 import { Card } from '../ui/cards';
 import { Icon } from '../ui/icons';

@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
-import { duration, percent } from '../../../core/format';
-import { DAY_MS, HOUR_MS } from '../../../core/time';
+import { duration, percent } from '../../../base/core/format';
+import { DAY_MS, HOUR_MS } from '../../../base/core/time';
 import { type Period, type Span, SPAN_LABELS, type SpanKind } from './spans';
 
 export interface TimeAxis {

@@ -1,10 +1,10 @@
-import { counted, duration, figure } from '../../../core/format';
-import { currentTime } from '../../../core/time';
-import { formatCost } from '../../../costs/format';
-import { MAX_LISTED_SWARMS } from '../../../groups/swarmIndex';
-import type { SwarmList } from '../../../swarms/lookup';
-import { swarmName } from '../../../swarms/names';
-import type { Swarm } from '../../../swarms/swarm';
+import { counted, duration, figure } from '../../../base/core/format';
+import { currentTime } from '../../../base/core/time';
+import { MAX_LISTED_SWARMS } from '../../../engine/groups/swarmIndex';
+import { formatCost } from '../../../llm/costReports/format';
+import type { SwarmList } from '../../../operations/swarmTree/lookup';
+import { swarmName } from '../../../operations/swarmTree/names';
+import type { Swarm } from '../../../operations/swarmTree/swarm';
 import { REFRESH_MS, type Screen } from '../frame';
 import { Card, Empty, Note } from '../ui/cards';
 import { LinkButton } from '../ui/controls';

@@ -1,11 +1,15 @@
 import type { FC } from 'hono/jsx';
 
-import { counted } from '../../../core/format';
-import type { TaskName } from '../../../domain/task';
-import { parseQueueId } from '../../../redis/keys';
-import type { SwarmChild } from '../../../swarms/children';
-import { type Progress, SWARM_TASK_STATES, type SwarmTaskState } from '../../../swarms/states';
-import type { Swarm, SwarmState } from '../../../swarms/swarm';
+import { counted } from '../../../base/core/format';
+import type { TaskName } from '../../../base/domain/task';
+import { parseQueueId } from '../../../base/redis/keys';
+import type { SwarmChild } from '../../../operations/swarmTree/children';
+import {
+  type Progress,
+  SWARM_TASK_STATES,
+  type SwarmTaskState,
+} from '../../../operations/swarmTree/states';
+import type { Swarm, SwarmState } from '../../../operations/swarmTree/swarm';
 import { Meter } from '../ui/charts';
 import { link, type Params } from '../ui/links';
 import { type Look, STATES } from '../ui/state';

@@ -1,8 +1,8 @@
-import { isAwaited } from '../../../groups/reopen';
-import { isSwarmCapReached } from '../../../monitoring/advice';
-import type { RedisClient } from '../../../redis/client';
-import type { SwarmChild } from '../../../swarms/children';
-import type { Swarm } from '../../../swarms/swarm';
+import type { RedisClient } from '../../../base/redis/client';
+import { isAwaited } from '../../../engine/groups/reopen';
+import { isSwarmCapReached } from '../../../operations/monitoring/advice';
+import type { SwarmChild } from '../../../operations/swarmTree/children';
+import type { Swarm } from '../../../operations/swarmTree/swarm';
 
 export const errorOf = ({ current, completion }: SwarmChild): string | undefined =>
   current?.record.error ?? completion?.message;

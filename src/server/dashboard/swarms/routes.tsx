@@ -1,12 +1,12 @@
 import type { Context } from 'hono';
 
-import { cancelSwarmAs } from '../../../actions/swarms';
-import { ValidationError } from '../../../core/errors';
-import { currentTime } from '../../../core/time';
-import { listSwarms } from '../../../swarms/lookup';
-import { readOutline, type Selection } from '../../../swarms/outline';
-import { readSwarm, type Swarm } from '../../../swarms/swarm';
-import { STOP_WARNINGS } from '../../../tasks/executionStops';
+import { ValidationError } from '../../../base/core/errors';
+import { currentTime } from '../../../base/core/time';
+import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
+import { cancelSwarmAs } from '../../../operations/actions/swarms';
+import { listSwarms } from '../../../operations/swarmTree/lookup';
+import { readOutline, type Selection } from '../../../operations/swarmTree/outline';
+import { readSwarm, type Swarm } from '../../../operations/swarmTree/swarm';
 import type { App, Dashboard, Env } from '../dashboard';
 import { type Fields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
 import { Empty } from '../ui/cards';

@@ -1,5 +1,5 @@
-import type { RegisteredQueue } from '../../../queues/queues';
-import type { Scope } from '../../../swarms/children';
+import type { RegisteredQueue } from '../../../engine/queues/queues';
+import type { Scope } from '../../../operations/swarmTree/children';
 import type { Dashboard } from '../dashboard';
 
 /** Calls `read` with a scope that restricts swarm queries to this dashboard's virtual host and queues. */

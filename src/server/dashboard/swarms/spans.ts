@@ -1,4 +1,4 @@
-import type { AttemptOutcome, TaskAttempt } from '../../../tasks/attempts';
+import type { AttemptOutcome, TaskAttempt } from '../../../engine/tasks/lookup/attempts';
 
 /** A time interval, with both ends as Unix time in ms. */
 export interface Period {

@@ -1,18 +1,18 @@
 import type { FC } from 'hono/jsx';
 
-import { compact, counted, duration, figure } from '../../../core/format';
-import { formatCost, formatDollars, formatNames } from '../../../costs/format';
-import { shortId } from '../../../domain/taskTitle';
-import { DOLLAR } from '../../../domain/usage';
-import { swarmName } from '../../../swarms/names';
-import type { Outline, Selection } from '../../../swarms/outline';
+import { compact, counted, duration, figure } from '../../../base/core/format';
+import { shortId } from '../../../base/domain/taskTitle';
+import { DOLLAR } from '../../../base/domain/usage';
+import { formatCost, formatDollars, formatNames } from '../../../llm/costReports/format';
+import { swarmName } from '../../../operations/swarmTree/names';
+import type { Outline, Selection } from '../../../operations/swarmTree/outline';
 import {
   isFinished,
   isProblem,
   SWARM_TASK_STATES,
   type SwarmTaskState,
-} from '../../../swarms/states';
-import { PAGE_LIMITS, type Swarm } from '../../../swarms/swarm';
+} from '../../../operations/swarmTree/states';
+import { PAGE_LIMITS, type Swarm } from '../../../operations/swarmTree/swarm';
 import { REFRESH_MS, type Screen } from '../frame';
 import { Callout, Note, Stat, Stats } from '../ui/cards';
 import { Legend } from '../ui/charts';

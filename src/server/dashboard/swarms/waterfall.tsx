@@ -1,11 +1,11 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { duration, figure } from '../../../core/format';
-import { shorten } from '../../../core/text';
-import { formatCost, formatDollars } from '../../../costs/format';
-import type { UsageReport } from '../../../domain/usage';
-import type { Outline, OutlineRow, Selection } from '../../../swarms/outline';
-import { progressOf } from '../../../swarms/states';
+import { duration, figure } from '../../../base/core/format';
+import { shorten } from '../../../base/core/text';
+import type { UsageReport } from '../../../base/domain/usage';
+import { formatCost, formatDollars } from '../../../llm/costReports/format';
+import type { Outline, OutlineRow, Selection } from '../../../operations/swarmTree/outline';
+import { progressOf } from '../../../operations/swarmTree/states';
 import { Card, Empty } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';
 import { Icon } from '../ui/icons';

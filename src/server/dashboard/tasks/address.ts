@@ -1,4 +1,4 @@
-import type { KeyScope, TaskQuery } from '../../../domain/task';
+import type { KeyScope, TaskQuery } from '../../../base/domain/task';
 import type { Fields } from '../forms';
 import type { Params } from '../ui/links';
 

@@ -1,10 +1,10 @@
 import type { FC } from 'hono/jsx';
 
-import { compact, duration } from '../../../core/format';
-import { currentTime } from '../../../core/time';
-import { formatCost } from '../../../costs/format';
-import { describeStart } from '../../../domain/startingPoint';
-import type { AttemptOutcome, TaskAttempt } from '../../../tasks/attempts';
+import { compact, duration } from '../../../base/core/format';
+import { currentTime } from '../../../base/core/time';
+import { describeStart } from '../../../base/failures/startingPoint';
+import type { AttemptOutcome, TaskAttempt } from '../../../engine/tasks/lookup/attempts';
+import { formatCost } from '../../../llm/costReports/format';
 import { AttemptsTimeline } from '../swarms/attemptsTimeline';
 import { Card, Empty } from '../ui/cards';
 import { ExecutionLink } from '../ui/n8nLinks';

@@ -2,6 +2,12 @@ import { randomUUID } from 'node:crypto';
 
 import type { FC } from 'hono/jsx';
 
+import { RejectedError } from '../../../base/core/errors';
+import { counted, figure } from '../../../base/core/format';
+import { setNewest } from '../../../base/core/maps';
+import { currentTime } from '../../../base/core/time';
+import type { CanceledByName } from '../../../engine/tasks/cancel/cancelByName';
+import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
 import {
   cancelOneTask,
   cancelTasks,
@@ -9,13 +15,7 @@ import {
   outlastTimestamps,
   type Stop,
   type WithStop,
-} from '../../../actions/cancel';
-import { RejectedError } from '../../../core/errors';
-import { counted, figure } from '../../../core/format';
-import { setNewest } from '../../../core/maps';
-import { currentTime } from '../../../core/time';
-import type { CanceledByName } from '../../../tasks/cancellations/cancelByName';
-import { STOP_WARNINGS } from '../../../tasks/executionStops';
+} from '../../../operations/actions/cancel';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, type Fields, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import type { Notice } from '../frame';

@@ -1,10 +1,10 @@
 import type { FC } from 'hono/jsx';
 
-import { cancelOneTask, outlastTimestamps } from '../../../actions/cancel';
-import { cancelAllAs, NOT_COVERED } from '../../../actions/cancelAll';
-import { ValidationError } from '../../../core/errors';
-import { textIn } from '../../../core/values/text';
-import { interpretCancelName } from '../../../tasks/locate';
+import { ValidationError } from '../../../base/core/errors';
+import { textIn } from '../../../base/core/values/text';
+import { interpretCancelName } from '../../../engine/tasks/lookup/locate';
+import { cancelOneTask, outlastTimestamps } from '../../../operations/actions/cancel';
+import { cancelAllAs, NOT_COVERED } from '../../../operations/actions/cancelAll';
 import type { App, Dashboard } from '../dashboard';
 import { readForm } from '../forms';
 import { Hidden, LinkButton, Select } from '../ui/controls';

@@ -1,9 +1,9 @@
 import type { FC } from 'hono/jsx';
 
-import { counted, figure } from '../../../core/format';
-import { formatCost, formatNames } from '../../../costs/format';
-import { formatOmission } from '../../../domain/result';
-import { formatConversation, type TaskReport } from '../../../tasks/getTask';
+import { counted, figure } from '../../../base/core/format';
+import { formatOmission } from '../../../base/domain/result';
+import { formatConversation, type TaskReport } from '../../../engine/tasks/lookup/getTask';
+import { formatCost, formatNames } from '../../../llm/costReports/format';
 import { Card, Facts } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { Cost } from '../ui/cost';

@@ -1,20 +1,24 @@
-import { currentTime } from '../../../core/time';
-import { browseWhole } from '../../../deadLetters/browse';
-import type { DeadLetter } from '../../../deadLetters/deadLetter';
-import { deadLettersOf } from '../../../deadLetters/sources';
-import type { TaskQuery } from '../../../domain/task';
-import { sourceResultOf } from '../../../monitoring/snapshot';
-import { type QueuePause, readPause } from '../../../queues/controls';
-import type { RegisteredQueue } from '../../../queues/queues';
-import { workflowsOf } from '../../../queues/queueWorkflows';
-import type { RedisClient } from '../../../redis/client';
-import { decodeTask, type TaskRecord } from '../../../redis/taskRecord';
-import { childName } from '../../../swarms/names';
-import { attemptsOfDeadLetter, attemptsOfRecord, type TaskAttempts } from '../../../tasks/attempts';
-import { type TaskReport, viewTask } from '../../../tasks/getTask';
-import { describeRecord, type TaskDescription } from '../../../tasks/lists/describeTasks';
-import { readTaskInput } from '../../../tasks/lists/inputs';
-import { locate } from '../../../tasks/locate';
+import { currentTime } from '../../../base/core/time';
+import type { TaskQuery } from '../../../base/domain/task';
+import type { RedisClient } from '../../../base/redis/client';
+import { decodeTask, type TaskRecord } from '../../../base/redis/taskRecord';
+import { browseWhole } from '../../../engine/deadLetters/browse';
+import type { DeadLetter } from '../../../engine/deadLetters/deadLetter';
+import { deadLettersOf } from '../../../engine/deadLetters/sources';
+import { type QueuePause, readPause } from '../../../engine/queues/controls';
+import type { RegisteredQueue } from '../../../engine/queues/queues';
+import { workflowsOf } from '../../../engine/queues/queueWorkflows';
+import { describeRecord, type TaskDescription } from '../../../engine/tasks/lists/describeTasks';
+import { readTaskInput } from '../../../engine/tasks/lists/inputs';
+import {
+  attemptsOfDeadLetter,
+  attemptsOfRecord,
+  type TaskAttempts,
+} from '../../../engine/tasks/lookup/attempts';
+import { type TaskReport, viewTask } from '../../../engine/tasks/lookup/getTask';
+import { locate } from '../../../engine/tasks/lookup/locate';
+import { sourceResultOf } from '../../../operations/monitoring/snapshot';
+import { childName } from '../../../operations/swarmTree/names';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';

@@ -1,8 +1,6 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { figure, sentence } from '../../../core/format';
-import { adviceFor } from '../../../monitoring/advice';
-import { swarmNames } from '../../../swarms/lookup';
+import { figure, sentence } from '../../../base/core/format';
 import {
   type CommonError,
   commonError,
@@ -10,12 +8,15 @@ import {
   listTasks,
   listTenants,
   type TaskCount,
-} from '../../../tasks/lists/listTasks';
-import { LISTED_STATES, type ListedState, MAX_LISTED } from '../../../tasks/lists/relist';
+} from '../../../engine/tasks/lists/listTasks';
+import { LISTED_STATES, type ListedState, MAX_LISTED } from '../../../engine/tasks/lists/relist';
+import { adviceFor } from '../../../operations/monitoring/advice';
+import { swarmNames } from '../../../operations/swarmTree/lookup';
 import type { Dashboard } from '../dashboard';
 import { type Fields, offsetOf, oneOf } from '../forms';
 import { REFRESH_MS, type Screen } from '../frame';
 import { deadLetterTotal, totalOf } from '../taskCounts';
+import { idsOf, type ListParams, listParamsOf, queuesFor } from '../taskFilter';
 import { Callout, Note } from '../ui/cards';
 import { ActionButton, FilterBar, Hidden, LinkButton, Select } from '../ui/controls';
 import { Icon } from '../ui/icons';
@@ -24,7 +25,6 @@ import { PAGE_SIZE } from '../ui/pager';
 import { STATES } from '../ui/state';
 import { Time } from '../ui/time';
 import type { Status } from '../watcher';
-import { idsOf, type ListParams, listParamsOf, queuesFor } from './filter';
 import { QueuedTasks } from './queued';
 import { cappedFigure, TaskRows } from './rows';
 

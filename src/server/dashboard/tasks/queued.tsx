@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
-import { duration, figure } from '../../../core/format';
-import type { QueueSnapshot } from '../../../monitoring/snapshot';
+import { duration, figure } from '../../../base/core/format';
+import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
 import { healthOf, pauseButtonOf } from '../overview/queues';
 import { Callout } from '../ui/cards';
 import { LinkButton } from '../ui/controls';

@@ -1,6 +1,10 @@
-import { retryQueue, retryTasks } from '../../../actions/tasks';
-import { counted } from '../../../core/format';
-import { describeRetryNow, type RetryNowResult, type RetryVerdict } from '../../../tasks/retryNow';
+import { counted } from '../../../base/core/format';
+import {
+  describeRetryNow,
+  type RetryNowResult,
+  type RetryVerdict,
+} from '../../../engine/tasks/lifecycle/retryNow';
+import { retryQueue, retryTasks } from '../../../operations/actions/tasks';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import type { Notice } from '../frame';

@@ -1,14 +1,15 @@
 import type { FC } from 'hono/jsx';
 
-import { duration, figure } from '../../../core/format';
-import { shorten } from '../../../core/text';
-import { currentTime } from '../../../core/time';
-import { formatCost } from '../../../costs/format';
-import { shortId } from '../../../domain/taskTitle';
-import type { RegisteredQueue } from '../../../queues/queues';
-import type { TaskCount, TaskPage } from '../../../tasks/lists/listTasks';
-import type { ListedState } from '../../../tasks/lists/relist';
-import type { TaskRow } from '../../../tasks/lists/taskRow';
+import { duration, figure } from '../../../base/core/format';
+import { shorten } from '../../../base/core/text';
+import { currentTime } from '../../../base/core/time';
+import { shortId } from '../../../base/domain/taskTitle';
+import type { RegisteredQueue } from '../../../engine/queues/queues';
+import type { TaskCount, TaskPage } from '../../../engine/tasks/lists/listTasks';
+import type { ListedState } from '../../../engine/tasks/lists/relist';
+import type { TaskRow } from '../../../engine/tasks/lists/taskRow';
+import { formatCost } from '../../../llm/costReports/format';
+import { checkboxValue, type ListParams } from '../taskFilter';
 import { Empty } from '../ui/cards';
 import { ActionButton, Hidden } from '../ui/controls';
 import { Icon } from '../ui/icons';
@@ -20,7 +21,6 @@ import { STATES } from '../ui/state';
 import { actionsColumn, type Column, Table } from '../ui/table';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
-import { checkboxValue, type ListParams } from './filter';
 
 interface Row extends TaskRow {
   readonly queue: string;

@@ -1,29 +1,29 @@
 import type { FC } from 'hono/jsx';
 
-import { shorten } from '../../../core/text';
-import { browse } from '../../../deadLetters/browse';
-import { shortId } from '../../../domain/taskTitle';
-import { sourceResultOf } from '../../../monitoring/snapshot';
-import { deadQueueBehind, registeredQueues } from '../../../queues/queues';
-import { readQueueSnapshots } from '../../../rabbitmq/brokerState';
-import type { RedisClient } from '../../../redis/client';
-import { parseQueueId } from '../../../redis/keys';
-import { findChild, hasGroup, swarmNames } from '../../../swarms/lookup';
-import { viewTask } from '../../../tasks/getTask';
-import { describeTasks } from '../../../tasks/lists/describeTasks';
-import { type Located, searchTasks } from '../../../tasks/locate';
-import { shownState } from '../../../tasks/replayed';
+import { shorten } from '../../../base/core/text';
+import { shortId } from '../../../base/domain/taskTitle';
+import { readQueueSnapshots } from '../../../base/rabbitmq/brokerState';
+import type { RedisClient } from '../../../base/redis/client';
+import { parseQueueId } from '../../../base/redis/keys';
+import { browse } from '../../../engine/deadLetters/browse';
+import { deadQueueBehind, registeredQueues } from '../../../engine/queues/queues';
+import { describeTasks } from '../../../engine/tasks/lists/describeTasks';
+import { viewTask } from '../../../engine/tasks/lookup/getTask';
+import { type Located, searchTasks } from '../../../engine/tasks/lookup/locate';
+import { shownState } from '../../../engine/tasks/lookup/replayed';
+import { sourceResultOf } from '../../../operations/monitoring/snapshot';
+import { findChild, hasGroup, swarmNames } from '../../../operations/swarmTree/lookup';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
 import type { Screen } from '../frame';
+import { idsOf } from '../taskFilter';
 import { Empty, Note } from '../ui/cards';
 import { link } from '../ui/links';
 import { State, STATES } from '../ui/state';
 import { Table } from '../ui/table';
 import { useView } from '../ui/view';
 import { taskParams } from './address';
-import { idsOf } from './filter';
 
 interface Hit {
   readonly href: string;

@@ -1,9 +1,9 @@
-import { sum } from '../../../core/format';
-import type { RegisteredQueue } from '../../../queues/queues';
-import { matchingTasks } from '../../../tasks/lists/listTasks';
+import { sum } from '../../../base/core/format';
+import type { RegisteredQueue } from '../../../engine/queues/queues';
+import { matchingTasks } from '../../../engine/tasks/lists/listTasks';
 import type { Dashboard } from '../dashboard';
 import { oneOf } from '../forms';
-import { idsOf, listParamsOf, queuesFor } from './filter';
+import { idsOf, listParamsOf, queuesFor } from '../taskFilter';
 
 export interface SelectedTasks {
   readonly queues: readonly (RegisteredQueue & { readonly keys: readonly string[] })[];

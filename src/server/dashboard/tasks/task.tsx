@@ -1,16 +1,16 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { sentence } from '../../../core/format';
-import { currentTime } from '../../../core/time';
-import { adviceFor, replayAdvice } from '../../../monitoring/advice';
-import { retryObstacle, RETRY_VERDICTS } from '../../../tasks/retryNow';
-import { formatProgress } from '../../../tasks/taskProgress';
-import { REPLAYED, shownState } from '../../../tasks/replayed';
-import { WAITS } from '../../../tasks/status';
+import { sentence } from '../../../base/core/format';
+import { currentTime } from '../../../base/core/time';
+import { adviceFor, replayAdvice } from '../../../operations/monitoring/advice';
+import { retryObstacle, RETRY_VERDICTS } from '../../../engine/tasks/lifecycle/retryNow';
+import { formatProgress } from '../../../engine/tasks/records/taskProgress';
+import { REPLAYED, shownState } from '../../../engine/tasks/lookup/replayed';
+import { WAITS } from '../../../engine/tasks/records/status';
 import { PriceListWarning } from '../costs/priceListWarning';
 import { ReplayOrDiscard } from '../deadLetters/list';
 import { REFRESH_MS, type Screen } from '../frame';
-import { PauseRow } from '../overview/problemList';
+import { PauseRow } from '../problemList';
 import { SwarmCard } from '../swarms/card';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';

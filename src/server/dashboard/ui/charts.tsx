@@ -1,6 +1,6 @@
 import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
-import { compact, percent, sum } from '../../../core/format';
+import { compact, percent, sum } from '../../../base/core/format';
 import type { Tone } from './state';
 
 /*

@@ -1,6 +1,6 @@
 import type { FC } from 'hono/jsx';
 
-import { formatCost } from '../../../costs/format';
+import { formatCost } from '../../../llm/costReports/format';
 
 /** Shows a cost as a headline figure, with any qualifier ("at least", "about") in small type. */
 export const Cost: FC<{ usage: Parameters<typeof formatCost>[0] }> = ({ usage }) => {

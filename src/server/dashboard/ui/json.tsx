@@ -1,6 +1,6 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { counted } from '../../../core/format';
+import { counted } from '../../../base/core/format';
 import { Card } from './cards';
 
 /** Maximum length of syntax-highlighted JSON, in characters. The markup makes the text several times larger. */

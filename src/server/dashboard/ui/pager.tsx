@@ -1,6 +1,6 @@
 import type { FC } from 'hono/jsx';
 
-import { figure } from '../../../core/format';
+import { figure } from '../../../base/core/format';
 import { LinkButton } from './controls';
 import { withParams } from './links';
 import { useView } from './view';

@@ -1,6 +1,6 @@
 import type { FC } from 'hono/jsx';
 
-import type { ShownState } from '../../../tasks/replayed';
+import type { ShownState } from '../../../engine/tasks/lookup/replayed';
 import { Icon, type IconName } from './icons';
 
 /** A CSS class that sets a colour. `s1` to `s4` are neutral colours for chart series. */

@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
-import { duration } from '../../../core/format';
-import { currentTime } from '../../../core/time';
+import { duration } from '../../../base/core/format';
+import { currentTime } from '../../../base/core/time';
 
 /**
  * Renders a timestamp in UTC, which `browser.js` converts to the user's time zone. A missing or invalid time is shown

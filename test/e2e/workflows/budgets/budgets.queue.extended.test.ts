@@ -1,7 +1,7 @@
 import { readCosts, withRedis } from '../../../../src';
-import { dayIn } from '../../../../src/costs/periods';
-import { attemptsOf as earlierAttempts } from '../../../../src/domain/task';
-import { reportUsageIn } from '../../../../src/domain/usage';
+import { dayIn } from '../../../../src/llm/spending/periods';
+import { attemptsOf as earlierAttempts } from '../../../../src/base/domain/task';
+import { reportUsageIn } from '../../../../src/base/domain/usage';
 import { atVersion } from '../../../support/nodes/nodeParameters';
 import { inTurn, type NodeDraft } from '../../../support/nodes/workflowNodes';
 import {

@@ -1,5 +1,5 @@
 import { readCosts, withRedis } from '../../../../src';
-import { dayIn, endOf } from '../../../../src/costs/periods';
+import { dayIn, endOf } from '../../../../src/llm/spending/periods';
 import { inTurn } from '../../../support/nodes/workflowNodes';
 import { agentRoot, calculator, chainRoot, TOOL_LINK } from '../../../support/workflows/agentWorld';
 import { useSharedN8n } from '../../../support/n8n/useSharedN8n';

@@ -1,4 +1,4 @@
-import { reportUsageIn } from '../../../../src/domain/usage';
+import { reportUsageIn } from '../../../../src/base/domain/usage';
 import { draft, inTurn, publish } from '../../../support/nodes/workflowNodes';
 import {
   agentRoot,

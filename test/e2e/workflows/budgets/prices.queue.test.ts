@@ -1,5 +1,5 @@
-import { attemptsOf as earlierAttempts } from '../../../../src/domain/task';
-import { reportUsageIn } from '../../../../src/domain/usage';
+import { attemptsOf as earlierAttempts } from '../../../../src/base/domain/task';
+import { reportUsageIn } from '../../../../src/base/domain/usage';
 import {
   type BilledRequest,
   chat,

@@ -1,5 +1,5 @@
 import { queueIdOfQueue, withRedis } from '../../../../src';
-import { readTaskInput } from '../../../../src/tasks/lists/inputs';
+import { readTaskInput } from '../../../../src/engine/tasks/lists/inputs';
 import { chain } from '../../../support/n8n/swarmWorld';
 import { until, untilWithBackoff } from '../../../support/time/until';
 import { draft, inTurn, publish } from '../../../support/nodes/workflowNodes';

@@ -1,8 +1,8 @@
 import type { INode } from 'n8n-workflow';
 
 import { byName, readExample } from '../../../../scripts/demo/workflows';
-import { reportUsageIn } from '../../../../src/domain/usage';
-import { conversationIdOf } from '../../../../src/messages/conversation';
+import { reportUsageIn } from '../../../../src/base/domain/usage';
+import { conversationIdOf } from '../../../../src/base/messages/conversation';
 import type { LlmRequest } from '../../../support/llm/provider';
 import { unpackRelease } from '../../../support/releases/release';
 import { untilWithBackoff } from '../../../support/time/until';

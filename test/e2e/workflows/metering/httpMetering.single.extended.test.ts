@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import { gzipSync } from 'node:zlib';
 
-import { reportUsageIn } from '../../../../src/domain/usage';
+import { reportUsageIn } from '../../../../src/base/domain/usage';
 import {
   listenOnLoopback,
   type Loopback,

@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { TaskReport } from '../../../../src/tasks/getTask';
+import type { TaskReport } from '../../../../src/engine/tasks/lookup/getTask';
 import type { SharedN8nFixture } from '../../../support/n8n/useSharedN8n';
 import { atVersion } from '../../../support/nodes/nodeParameters';
 import { NEWEST_VERSION } from '../../../support/nodes/nodeVersions';

@@ -9,7 +9,7 @@ import {
   sendJson,
 } from '../../../support/process/loopback';
 
-/* What remains of a rejection after it has passed through a node. unit/nodes/executions/runError has every wording. */
+/* What remains of a rejection after it has passed through a node. unit/nodes/lib/executions/runError has every wording. */
 
 const world = useSharedN8n();
 const { node } = world;

@@ -1,7 +1,7 @@
 import { withRedis } from '../../../../src';
-import { brokerSchema } from '../../../../src/domain/settings';
-import { readResumeProblem } from '../../../../src/monitoring/resumeHealth';
-import { reportOutcome } from '../../../../src/tasks/reportOutcome';
+import { brokerSchema } from '../../../../src/base/domain/settings';
+import { readResumeProblem } from '../../../../src/engine/groups/resumeHealth';
+import { reportOutcome } from '../../../../src/engine/tasks/outcomes/reportOutcome';
 import { hostOf, liveToken, SUCCEEDED } from '../../../support/engine/groups';
 import { startConsumer } from '../../../support/engine/world';
 import type { SwarmWorld } from '../../../support/n8n/swarmWorld';

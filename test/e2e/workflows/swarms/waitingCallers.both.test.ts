@@ -1,5 +1,5 @@
 import { withRedis } from '../../../../src';
-import { readResumeProblem } from '../../../../src/monitoring/resumeHealth';
+import { readResumeProblem } from '../../../../src/engine/groups/resumeHealth';
 import { useSharedN8n } from '../../../support/n8n/useSharedN8n';
 import { eventually } from '../../../support/time/until';
 import { Gates } from '../../../support/workflows/parallelCallers';

@@ -1,6 +1,6 @@
-import { messageOf } from '../../../../src/core/errors';
-import { readStartFailures } from '../../../../src/queues/startFailures';
-import { withRedis } from '../../../../src/redis/client';
+import { messageOf } from '../../../../src/base/core/errors';
+import { readStartFailures } from '../../../../src/engine/queues/startFailures';
+import { withRedis } from '../../../../src/base/redis/client';
 import { type FaultProxy, startFaultProxy } from '../../../support/network/faultProxy';
 import type {
   CredentialReference,

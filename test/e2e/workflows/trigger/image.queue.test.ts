@@ -1,4 +1,4 @@
-import { VERSIONS } from '../../../../nodes/shared/versions';
+import { VERSIONS } from '../../../../nodes/lib/forms/versions';
 import { schemaVersionOf } from '../../../support/nodes/nodeVersions';
 import { ACTION, completeNode } from '../../../support/n8n/swarmWorld';
 import {

@@ -1,4 +1,4 @@
-import { VERSIONS } from '../../../../nodes/shared/versions';
+import { VERSIONS } from '../../../../nodes/lib/forms/versions';
 import { atVersion } from '../../../support/nodes/nodeParameters';
 import { draft, inTurn, publish, type NodeDraft } from '../../../support/nodes/workflowNodes';
 import { chainRoot, MODEL_LINKS, openAiModel } from '../../../support/workflows/agentWorld';

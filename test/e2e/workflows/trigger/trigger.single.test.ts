@@ -1,4 +1,4 @@
-import { messageOf } from '../../../../src/core/errors';
+import { messageOf } from '../../../../src/base/core/errors';
 import { freePort } from '../../../support/process/freePort';
 import { NEWEST_VERSION } from '../../../support/nodes/nodeVersions';
 import { shared } from '../../../support/n8n/sharedN8n';

@@ -1,7 +1,7 @@
-import type { Json } from '../../../../src/core/json';
-import { delayQueueName, laneOf, UNDELIVERABLE } from '../../../../src/domain/names';
-import { queueIdOfQueue } from '../../../../src/queues/queues';
-import { withRedis } from '../../../../src/redis/client';
+import type { Json } from '../../../../src/base/core/json';
+import { delayQueueName, laneOf, UNDELIVERABLE } from '../../../../src/base/domain/names';
+import { queueIdOfQueue } from '../../../../src/engine/queues/queues';
+import { withRedis } from '../../../../src/base/redis/client';
 import { getTask } from '../../../../src';
 import type { Receiver } from '../../../support/mocks/receiver';
 import type { World } from '../../../support/engine/world';

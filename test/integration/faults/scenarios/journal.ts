@@ -1,4 +1,4 @@
-import type { Json } from '../../../../src/core/json';
+import type { Json } from '../../../../src/base/core/json';
 import type { Happened } from '../../../support/engine/world';
 import type { Intake } from './intake';
 import type { Message } from './plan';

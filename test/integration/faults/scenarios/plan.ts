@@ -1,4 +1,4 @@
-import type { ConsumerOptions, ConversationOptions } from '../../../../src/domain/settings';
+import type { ConsumerOptions, ConversationOptions } from '../../../../src/base/domain/settings';
 import { seededChance } from '../../../support/llm/provider/chance';
 
 export const QUEUE = 'work';

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { fingerprint } from '../../../../src/domain/reference';
-import { conversationSchema } from '../../../../src/domain/settings';
-import { withRedisOf } from '../../../../src/redis/client';
+import { fingerprint } from '../../../../src/base/domain/reference';
+import { conversationSchema } from '../../../../src/base/domain/settings';
+import { withRedisOf } from '../../../../src/base/redis/client';
 import { DEAD, replayed } from '../../../support/engine/deadLetters';
 import { dispatchAll } from '../../../support/engine/dispatchAll';
 import { type FaultProxy, startFaultProxy } from '../../../support/network/faultProxy';

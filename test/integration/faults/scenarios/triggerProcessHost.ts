@@ -1,8 +1,8 @@
-import { readCallbackSettings } from '../../../../src/callbacks/urls';
-import { Consumer } from '../../../../src/consumer/consumer';
-import type { ConsumerContextOptions, ConsumerStart } from '../../../../src/consumer/context';
-import type { DeliveryItem } from '../../../../src/domain/host';
-import type { RunEnd } from '../../../../src/domain/outcome';
+import type { DeliveryItem } from '../../../../src/base/domain/host';
+import type { RunEnd } from '../../../../src/base/domain/outcome';
+import { readCallbackSettings } from '../../../../src/engine/callbacks/urls';
+import { Consumer } from '../../../../src/engine/consumer/consumer';
+import type { ConsumerContextOptions, ConsumerStart } from '../../../../src/engine/consumer/wiring';
 import type { Happened } from '../../../support/engine/world';
 
 /** The serialisable start options of a consumer, which the test sends to the child process over IPC. */

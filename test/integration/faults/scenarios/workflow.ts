@@ -1,14 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import type { DeliveryItem } from '../../../../src/domain/host';
-import type { RunEnd } from '../../../../src/domain/outcome';
-import type { ChildRequest } from '../../../../src/groups/children';
-import { takeGroup } from '../../../../src/groups/continuation';
-import { fanOut } from '../../../../src/groups/fanOut';
-import { withPublisher } from '../../../../src/rabbitmq/publisher';
-import { type WithRedis, withRedisOf } from '../../../../src/redis/client';
-import { reportExecutionEnd } from '../../../../src/tasks/reportOutcome';
-import { followExecution } from '../../../../src/tasks/runningExecution';
+import type { DeliveryItem } from '../../../../src/base/domain/host';
+import type { RunEnd } from '../../../../src/base/domain/outcome';
+import type { ChildRequest } from '../../../../src/engine/groups/children';
+import { takeGroup } from '../../../../src/engine/groups/continuation';
+import { fanOut } from '../../../../src/engine/groups/fanOut';
+import { withPublisher } from '../../../../src/base/rabbitmq/publisher';
+import { type WithRedis, withRedisOf } from '../../../../src/base/redis/client';
+import { reportExecutionEnd } from '../../../../src/engine/tasks/outcomes/reportOutcome';
+import { followExecution } from '../../../../src/engine/tasks/execution/runningExecution';
 import { watchForStop } from '../../../../src';
 import { failure } from '../../../support/engine/failingRuns';
 import {

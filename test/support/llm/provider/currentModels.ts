@@ -1,4 +1,4 @@
-import { type Fields, fieldsIn } from '../../../../src/core/fields';
+import { type Fields, fieldsIn } from '../../../../src/base/core/fields';
 import type { LlmRequest } from './request';
 
 /*

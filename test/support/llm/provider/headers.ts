@@ -2,7 +2,7 @@ import type {
   LimitedAmount,
   ProviderLimit,
   ProviderLimits,
-} from '../../../../src/domain/reportedLimits';
+} from '../../../../src/base/domain/reportedLimits';
 import type { CountsAs } from './limits';
 
 /** Builds a response's rate limit headers in the provider's format. */

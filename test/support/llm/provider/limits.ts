@@ -2,7 +2,7 @@ import type {
   LimitedAmount,
   ProviderLimit,
   ProviderLimits,
-} from '../../../../src/domain/reportedLimits';
+} from '../../../../src/base/domain/reportedLimits';
 import { CalendarMinute, type Meter, type Shortage, SlidingMinute, TokenBucket } from './meter';
 import type { Usage } from './reply';
 

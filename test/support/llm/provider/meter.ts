@@ -1,4 +1,4 @@
-import type { ProviderLimit } from '../../../../src/domain/reportedLimits';
+import type { ProviderLimit } from '../../../../src/base/domain/reportedLimits';
 
 const MINUTE_MS = 60_000;
 /** Tolerance for rounding errors, in requests or tokens. */

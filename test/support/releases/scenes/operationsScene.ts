@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
 import type { Json, PaidCall, TaskOutput } from '../../../../src';
-import type * as gateways from '../../../../src/costs/gateways';
-import type * as history from '../../../../src/costs/history';
-import type * as costs from '../../../../src/costs/recordCosts';
-import type * as priceLists from '../../../../src/costs/storedPriceList';
-import type * as parents from '../../../../src/groups/parent';
+import type * as gateways from '../../../../src/llm/prices/gateways';
+import type * as history from '../../../../src/llm/spending/history';
+import type * as costs from '../../../../src/llm/spending/recordCosts';
+import type * as priceLists from '../../../../src/llm/prices/storedPriceList';
+import type * as parents from '../../../../src/engine/groups/parent';
 import { INSTALLATION, runOf } from '../../engine/engineClient';
 import { AGENT_WORKFLOW, createRateLimit, requestLlm } from '../../llm/llmRequest';
 import { until } from '../../time/until';
@@ -331,7 +331,7 @@ async function leaveLoop({ release, client, consume }: Stage): Promise<string> {
   const { delivery, end } = await runOf(host, 'loop');
   const token = client.tokenOf(delivery);
   // Long IDs of groups that no longer exist fill the record, because real groups would double the fixture's size.
-  const { delegate } = release.internal('groups/parent') as typeof parents;
+  const { delegate } = release.internal('engine/groups/parent', 'groups/parent') as typeof parents;
   for (let nth = 0; nth < 20; nth += 1) {
     await client.withRedis((redis) => delegate(redis, token, '', `${nth}`.padEnd(200, '-')));
   }
@@ -348,7 +348,10 @@ async function leaveLoop({ release, client, consume }: Stage): Promise<string> {
 
 /** Charges a request at its estimate, as another process does when the request's heartbeat has stopped. */
 async function chargeAbandoned({ release, client }: Stage, call: PaidCall): Promise<void> {
-  const { recordTracked } = release.internal('costs/recordCosts') as typeof costs;
+  const { recordTracked } = release.internal(
+    'llm/spending/recordCosts',
+    'costs/recordCosts',
+  ) as typeof costs;
   const estimate = { ...call, isEstimate: true };
   await recordTracked(client.withRedis, estimate, { id: randomUUID(), step: 'book' });
 }
@@ -366,9 +369,15 @@ async function leaveCosts(stage: Stage): Promise<void> {
   await engine.recordCosts(withRedis, { ...paidBy(stage, 'north', 3), day: oldDay });
   await chargeAbandoned(stage, { ...paidBy(stage, 'estimated', 2), swarm: 'of an execution' });
 
-  const { HISTORY_TTL_MS, updateHistory } = release.internal('costs/history') as typeof history;
-  const { storePriceList } = release.internal('costs/storedPriceList') as typeof priceLists;
-  const { Gateway } = release.internal('costs/gateways') as typeof gateways;
+  const { HISTORY_TTL_MS, updateHistory } = release.internal(
+    'llm/spending/history',
+    'costs/history',
+  ) as typeof history;
+  const { storePriceList } = release.internal(
+    'llm/prices/storedPriceList',
+    'costs/storedPriceList',
+  ) as typeof priceLists;
+  const { Gateway } = release.internal('llm/prices/gateways', 'costs/gateways') as typeof gateways;
   await withRedis(async (redis) => {
     // A day is rolled up when its TTL shows that it was last written weeks ago.
     await redis.client.pexpire(redis.keys.costs(oldDay).usage, HISTORY_TTL_MS - 45 * 24 * HOUR_MS);

@@ -1,14 +1,14 @@
 import type { MonitorEvent } from '../../../../src';
-import type * as aliases from '../../../../src/costs/aliases';
-import type * as occurrences from '../../../../src/dispatch/occurrences';
-import type { ModelOwner } from '../../../../src/domain/limitOwners';
-import type * as limits from '../../../../src/domain/rateLimits';
+import type * as aliases from '../../../../src/llm/prices/aliases';
+import type * as occurrences from '../../../../src/engine/dispatch/occurrences';
+import type { ModelOwner } from '../../../../src/llm/rateLimiter/limitOwners';
+import type * as limits from '../../../../src/base/domain/rateLimits';
 import type * as internals from '../../../../src/internal';
-import type * as budgetRules from '../../../../src/metering/budgetRules';
-import type * as alerts from '../../../../src/monitoring/alerts';
-import type * as allWaiting from '../../../../src/tasks/cancellations/cancelAll';
-import type * as byName from '../../../../src/tasks/cancellations/cancelByName';
-import type * as stops from '../../../../src/tasks/executionStops';
+import type * as budgetRules from '../../../../src/engine/metering/budgetRules';
+import type * as alerts from '../../../../src/operations/monitoring/alerts';
+import type * as allWaiting from '../../../../src/engine/tasks/cancel/cancelAll';
+import type * as byName from '../../../../src/engine/tasks/cancel/cancelByName';
+import type * as stops from '../../../../src/engine/tasks/cancel/stopRequests';
 import { clientOf, INSTALLATION, runOf } from '../../engine/engineClient';
 import type { Engine } from '../release';
 import { until } from '../../time/until';
@@ -95,8 +95,14 @@ async function beginExecution({ release, client }: Stage, delivery: string, exec
 
 /** Cancels a task as a node of version 4 does in the execution 92, without waiting for a trigger to stop it. */
 async function cancel({ release, client }: Stage, queue: string, taskId: string): Promise<void> {
-  const { cancelByName } = release.internal('tasks/cancellations/cancelByName') as typeof byName;
-  const { ExecutionStops } = release.internal('tasks/executionStops') as typeof stops;
+  const { cancelByName } = release.internal(
+    'engine/tasks/cancel/cancelByName',
+    'tasks/cancellations/cancelByName',
+  ) as typeof byName;
+  const { ExecutionStops } = release.internal(
+    'engine/tasks/cancel/stopRequests',
+    'tasks/executionStops',
+  ) as typeof stops;
   const query = { ...(await client.nameOf(queue, taskId)), kinds: ['key', 'task_id'] as const };
   const options = { stop: true, executions: new ExecutionStops(['92']), by: 'canceler' };
   await client.withRedis((redis) => cancelByName(redis, query, options));
@@ -105,7 +111,10 @@ async function cancel({ release, client }: Stage, queue: string, taskId: string)
 /** Leaves three queued tasks, of which Cancel covers one and Cancel All another. */
 async function leaveCancellations(stage: Stage): Promise<void> {
   const { release, client, consume } = stage;
-  const { cancelAll } = release.internal('tasks/cancellations/cancelAll') as typeof allWaiting;
+  const { cancelAll } = release.internal(
+    'engine/tasks/cancel/cancelAll',
+    'tasks/cancellations/cancelAll',
+  ) as typeof allWaiting;
   await (await consume('cancels')).close();
   await client.dispatch(
     'cancels',
@@ -169,7 +178,10 @@ async function leaveContinuation(stage: Stage): Promise<void> {
   const { release, client, consume } = stage;
   const { withRedis } = client;
   const { startAttempt, SavedTurns } = internalsOf(stage);
-  const { numberOccurrence } = release.internal('dispatch/occurrences') as typeof occurrences;
+  const { numberOccurrence } = release.internal(
+    'engine/dispatch/occurrences',
+    'dispatch/occurrences',
+  ) as typeof occurrences;
   const { host } = await consume('continued');
   await post(stage, 'continued', 'order');
   const first = await runOf(host, 'order');
@@ -202,7 +214,10 @@ async function leaveContinuation(stage: Stage): Promise<void> {
  */
 async function leaveHold({ release, servers, client, consume }: Stage): Promise<string> {
   const { engine } = release;
-  const { usedUp } = release.internal('metering/budgetRules') as typeof budgetRules;
+  const { usedUp } = release.internal(
+    'engine/metering/budgetRules',
+    'metering/budgetRules',
+  ) as typeof budgetRules;
   const { host, settled } = await consume('held');
   await client.dispatch('held', { taskId: 'rejected' });
   const { delivery, end } = await runOf(host, 'rejected');
@@ -266,9 +281,15 @@ async function leaveUpdates({ plain, client, consume }: Stage): Promise<void> {
 async function leaveSettings(stage: Stage): Promise<void> {
   const { release, servers, client } = stage;
   const { nameAtGateway, sampleMessages, storeSamples } = internalsOf(stage);
-  const { storeAlias } = release.internal('costs/aliases') as typeof aliases;
-  const { rateLimitSchema } = release.internal('domain/rateLimits') as typeof limits;
-  const { AlertStore } = release.internal('monitoring/alerts') as typeof alerts;
+  const { storeAlias } = release.internal('llm/prices/aliases', 'costs/aliases') as typeof aliases;
+  const { rateLimitSchema } = release.internal(
+    'base/domain/rateLimits',
+    'domain/rateLimits',
+  ) as typeof limits;
+  const { AlertStore } = release.internal(
+    'operations/monitoring/alerts',
+    'monitoring/alerts',
+  ) as typeof alerts;
   const to = { kind: 'queue', queue: 'leads' } as const;
   const samples = sampleMessages([{ to, intent: 'work', data: { name: 'Acme' } }], {});
   await client.withRedis(async (redis) => {

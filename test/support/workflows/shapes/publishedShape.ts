@@ -1,5 +1,5 @@
 import { getTask, queueIdOfQueue, withRedis } from '../../../../src';
-import type { TaskReport } from '../../../../src/tasks/getTask';
+import type { TaskReport } from '../../../../src/engine/tasks/lookup/getTask';
 import type { CredentialReference, WorkflowDraft } from '../../n8n/n8nRecords';
 import { atVersion } from '../../nodes/nodeParameters';
 import { startProvider, type Call, type Provider, type ProviderOptions } from '../../llm/provider';

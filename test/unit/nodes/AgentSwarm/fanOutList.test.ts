@@ -1,5 +1,5 @@
 import { childrenOfList } from '../../../../nodes/AgentSwarm/actions/task/fanOutList';
-import { behaviourOf } from '../../../../nodes/shared/versions';
+import { behaviourOf } from '../../../../nodes/lib/forms/versions';
 
 const ALL = { fields: ['tenant', 'priority'], queues: ['other'] };
 const NONE = { fields: [], queues: [] };

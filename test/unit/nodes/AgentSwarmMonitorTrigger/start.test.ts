@@ -1,10 +1,10 @@
-import type { OpenTrigger } from '../../../../nodes/activation/backgroundStart';
-import { startTrigger } from '../../../../nodes/activation/startTrigger';
 import { startMonitor } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
+import type { OpenTrigger } from '../../../../nodes/lib/activation/backgroundStart';
+import { startTrigger } from '../../../../nodes/lib/activation/startTrigger';
 import { Monitor, ValidationError } from '../../../../src';
 
-jest.mock('../../../../nodes/activation/startTrigger');
-jest.mock('../../../../src/monitoring/monitor');
+jest.mock('../../../../nodes/lib/activation/startTrigger');
+jest.mock('../../../../src/operations/monitoring/monitor');
 
 const getCredentials = jest.fn();
 beforeEach(() => jest.clearAllMocks());

@@ -2,9 +2,9 @@ import type { IDataObject, INodeProperties, ITriggerFunctions } from 'n8n-workfl
 
 import { monitorTriggerDescription } from '../../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
-import { LEGACY_MONITOR_TRIGGER } from '../../../../nodes/legacy/descriptions';
+import { LEGACY_MONITOR_TRIGGER } from '../../../../nodes/lib/legacyForms/descriptions';
 import { ALERT_TYPES as RELEASED_TYPES, monitorSchema } from '../../../../src';
-import { ALERT_TYPES } from '../../../../src/monitoring/problems/catalog';
+import { ALERT_TYPES } from '../../../../src/operations/monitoring/problems/catalog';
 import { NEWEST_VERSION } from '../../../support/nodes/nodeVersions';
 
 const read = (parameters: IDataObject = {}, typeVersion = NEWEST_VERSION) =>

@@ -2,7 +2,7 @@ import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
 
 import { throttledUnmatched } from '../../../../nodes/AgentSwarmTrigger/conversationWarnings';
 import { readTestItems } from '../../../../nodes/AgentSwarmTrigger/testItems';
-import { atPath } from '../../../../nodes/shared/parameters';
+import { atPath } from '../../../../nodes/lib/forms/parameters';
 import { triggerParameters } from '../../../support/nodes/nodeParameters';
 
 /** Mocks how n8n evaluates expressions in a trigger. Any expression not listed here evaluates to `undefined`. */

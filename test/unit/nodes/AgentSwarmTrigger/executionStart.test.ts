@@ -6,7 +6,7 @@ import type {
 } from 'n8n-workflow';
 
 import { beginExecution } from '../../../../nodes/AgentSwarmTrigger/executionStart';
-import { n8nRuns } from '../../../../nodes/executions/runHost';
+import { n8nRuns } from '../../../../nodes/lib/executions/runHost';
 
 /** Returns an execution's outcome as the trigger sees it. `saved` is the execution's data in n8n's database. */
 const endOf = (saved: object | undefined, settings: IWorkflowSettings) => {

@@ -1,8 +1,8 @@
 import { checkMeteringForm, readMeteringPlan } from '../../../../nodes/AgentSwarmTrigger/metering';
-import { storePlan } from '../../../../nodes/executions/meteringPlan';
-import { swarmLimitOf } from '../../../../nodes/executions/swarm';
-import { priceFields } from '../../../../nodes/metering/priceFields';
-import { atPath } from '../../../../nodes/shared/parameters';
+import { storePlan } from '../../../../nodes/lib/executions/meteringPlan';
+import { swarmLimitOf } from '../../../../nodes/lib/executions/swarm';
+import { atPath } from '../../../../nodes/lib/forms/parameters';
+import { priceFields } from '../../../../nodes/lib/metering/priceFields';
 import { DOLLAR } from '../../../../src';
 import { triggerParameters } from '../../../support/nodes/nodeParameters';
 

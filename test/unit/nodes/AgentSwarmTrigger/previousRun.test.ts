@@ -1,7 +1,7 @@
 import type { IRunExecutionData } from 'n8n-workflow';
 
 import { rewindPreviousRun } from '../../../../nodes/AgentSwarmTrigger/previousRun';
-import type { WorkflowGraph } from '../../../../nodes/internals/nodeRuns';
+import type { WorkflowGraph } from '../../../../nodes/lib/n8nInternals/runData/nodeRuns';
 
 type NodeSketch = readonly [type: string, parameters?: object];
 

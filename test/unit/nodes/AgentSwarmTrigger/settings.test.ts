@@ -15,9 +15,9 @@ import {
   readStoreInput,
   readTestJson,
 } from '../../../../nodes/AgentSwarmTrigger/settings';
-import { LEGACY_TRIGGER } from '../../../../nodes/legacy/descriptions';
-import { flattenFields, propertiesOf } from '../../../../nodes/shared/fields';
-import { atPath } from '../../../../nodes/shared/parameters';
+import { LEGACY_TRIGGER } from '../../../../nodes/lib/legacyForms/descriptions';
+import { flattenFields, propertiesOf } from '../../../../nodes/lib/forms/fields';
+import { atPath } from '../../../../nodes/lib/forms/parameters';
 import { descriptionOf } from '../../../support/nodes/nodeTypes';
 import { triggerParameters } from '../../../support/nodes/nodeParameters';
 

@@ -1,7 +1,7 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import { refuseFixedPrompts } from '../../../../nodes/RateLimitedChatModel/fixedPrompts';
-import type { BlockingCallback } from '../../../../nodes/internals/langchain';
+import type { BlockingCallback } from '../../../../nodes/lib/langchain/types';
 
 const ITEM = { data: { text: 'Too late.' } };
 

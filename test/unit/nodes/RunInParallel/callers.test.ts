@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import type { ChainLink } from '../../../../nodes/internals/callChain';
+import type { ChainLink } from '../../../../nodes/lib/n8nInternals/otherExecutions/callChain';
 import { findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
 
 const node = (type: string, parameters: object = {}, more: Partial<INode> = {}) =>

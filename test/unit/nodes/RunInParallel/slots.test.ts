@@ -1,12 +1,15 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import type { ChainLink } from '../../../../nodes/internals/callChain';
-import { type ConcurrencyLimit, concurrencyLimit } from '../../../../nodes/internals/concurrency';
+import {
+  type ConcurrencyLimit,
+  concurrencyLimit,
+} from '../../../../nodes/lib/n8nInternals/instance/concurrency';
+import type { ChainLink } from '../../../../nodes/lib/n8nInternals/otherExecutions/callChain';
 import { holdSlot, usesSlot } from '../../../../nodes/RunInParallel/slots';
 import { FullWorker } from '../../../../src';
 
 jest.mock('../../../../nodes/AgentSwarm/credentials');
-jest.mock('../../../../nodes/internals/services', () => ({
+jest.mock('../../../../nodes/lib/n8nInternals/access/services', () => ({
   n8nService: () => ({ queue: { getWorkers: () => Promise.resolve([{}, {}]) } }),
 }));
 

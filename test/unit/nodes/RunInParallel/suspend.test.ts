@@ -1,8 +1,8 @@
 import { type IExecuteFunctions, WAIT_INDEFINITELY } from 'n8n-workflow';
 
 import { requireRedis } from '../../../../nodes/AgentSwarm/credentials';
-import { forgetMissing, isMissing } from '../../../../nodes/internals/report';
-import { suspendUntil } from '../../../../nodes/internals/resumeTimer';
+import { forgetMissing, isMissing } from '../../../../nodes/lib/n8nInternals/access/report';
+import { suspendUntil } from '../../../../nodes/lib/n8nInternals/resuming/resumeTimer';
 import { staysSuspended } from '../../../../nodes/RunInParallel/suspend';
 import { UnavailableError } from '../../../../src';
 

@@ -1,7 +1,7 @@
 import { verdictOf } from '../../../../nodes/RunInParallel/verdict';
-import type { ClosedBy } from '../../../../src/domain/groups';
-import { omission } from '../../../../src/domain/result';
-import type { ChildReport } from '../../../../src/groups/get';
+import type { ClosedBy } from '../../../../src/base/domain/groups';
+import { omission } from '../../../../src/base/domain/result';
+import type { ChildReport } from '../../../../src/engine/groups/get';
 
 const late = true;
 

@@ -1,0 +1,141 @@
+import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
+
+import {
+  type DeliveryItem,
+  type ExecutionEnd,
+  formatError,
+  type RunEnd,
+  type RunHost,
+  type SavedEnd,
+} from '../../../src/internal';
+import {
+  engine2Error,
+  isEngine2Rejection,
+  stopForEngine2,
+} from '../n8nInternals/runningExecution/engine';
+import { isQueueMode } from '../n8nInternals/access/environment';
+import { watchPublications } from '../n8nInternals/instance/publication';
+import { readinessOf, resumeExecution } from '../n8nInternals/resuming/resume';
+import {
+  errorsOfWaiting,
+  readSavedExecution,
+  readStartItems,
+  type SavedExecution,
+} from '../n8nInternals/otherExecutions/savedExecution';
+import { stopExecution } from '../n8nInternals/otherExecutions/stopExecution';
+import { triggerExecuteCheck } from '../n8nInternals/triggerExecute';
+import { liveTokensIn } from './deliveryFinder';
+import { behaviourOf } from '../forms/versions';
+import { readUnmeteredAfterWait } from './unmetered/afterWait';
+import { taskOutputsOf } from './taskOutputs';
+import { endBy, endOf, timedOut, timeOf } from './executionEnd';
+import { keptOf } from './runError';
+
+/**
+ * How long to delay a task after n8n's unsupported "Engine 2.0" refused to run it, in ms. The delay gives n8n time to
+ * stop the trigger.
+ */
+const ENGINE_2_DELAY_MS = 10_000;
+
+/**
+ * Creates the `RunHost` that runs tasks as n8n executions. Each `emit` starts one execution, however many items it has.
+ */
+export function n8nRuns(context: ITriggerFunctions): RunHost {
+  const checkTriggerExecute = triggerExecuteCheck(context);
+  return {
+    remote: isQueueMode(),
+    reportsStarts: true,
+    wasPublished: watchPublications(context),
+    get reportsOutputs() {
+      return behaviourOf(context.getNode()).storesOutputAsResult;
+    },
+    async start(items) {
+      const done = context.helpers.createDeferredPromise<IRun>();
+      context.emit([toNodeItems(items)], undefined, done);
+      try {
+        const end = endOf(await done.promise);
+        if (end.kind === 'succeeded' && items[0]) checkTriggerExecute(items[0]);
+        return end;
+      } catch (error) {
+        // The execution could not start, timed out, or was stopped by a user.
+        return isEngine2Rejection(error) ? rejectedByEngine2(context) : endBy(error);
+      }
+    },
+    endOf: (execution) => readExecutionEnd(context, execution),
+    async isForeign(execution, key) {
+      // A missing record proves nothing, because n8n may have deleted the task's own execution.
+      const items = await readStartItems(context, execution);
+      return items.length > 0 && !keysOf(items).includes(key);
+    },
+    tasksOf: async (execution) => keysOf(await readStartItems(context, execution)),
+    stop: (execution) => stopExecution(context, execution),
+    readiness: (waiting) => readinessOf(context, waiting),
+    resume: (waiting) => resumeExecution(context, waiting),
+    async wasStopped(waiting) {
+      const errors = await errorsOfWaiting(context, waiting);
+      return errors?.some((error) => endBy(error).kind === 'stopped');
+    },
+  };
+}
+
+const keysOf = (items: readonly INodeExecutionData[]): string[] =>
+  liveTokensIn(items).map(({ key }) => key);
+
+/**
+ * Stops the trigger after n8n's Engine 2.0 has rejected an execution. The task is not at fault, so it is requeued
+ * without using an attempt.
+ */
+function rejectedByEngine2(context: ITriggerFunctions): RunEnd {
+  stopForEngine2(context);
+  const message = formatError(engine2Error());
+  return {
+    kind: 'failed',
+    error: { name: 'Error', message, refusal: 'closed', retryAfterMs: ENGINE_2_DELAY_MS },
+  };
+}
+
+/**
+ * Copies task items to plain objects. The originals have getter properties, which would be lost when n8n copies an item
+ * to evaluate an expression.
+ */
+export function toNodeItems(items: readonly DeliveryItem[]): INodeExecutionData[] {
+  return items.map((item) => ({ json: { ...item, swarm: { ...item.swarm } } }));
+}
+
+/**
+ * Reads from n8n's database how an execution ended after suspending at a Wait node. Returns undefined if that cannot be
+ * determined.
+ */
+async function readExecutionEnd(
+  context: ITriggerFunctions,
+  execution: string,
+): Promise<SavedEnd | undefined> {
+  const saved = await readSavedExecution(context, execution);
+  const { record } = saved;
+  const end = endOfSaved(execution, saved);
+  if (!end || !record) return end;
+  return {
+    ...end,
+    readUnmetered: (key) => readUnmeteredAfterWait(context, execution, record, key),
+  };
+}
+
+function endOfSaved(execution: string, saved: SavedExecution): ExecutionEnd | undefined {
+  switch (saved.kind) {
+    case 'unknown':
+      return undefined;
+    case 'succeeded':
+      return { kind: 'succeeded', outputs: saved.record && taskOutputsOf(execution, saved.record) };
+    case 'timed_out':
+      return timedOut(execution);
+    case 'waiting':
+      return { kind: 'waiting', untilMs: timeOf(saved.waitTill) };
+    case 'failed': {
+      if (saved.error === undefined) {
+        return endBy(`execution ${execution} failed after a Wait node; n8n does not save errors`);
+      }
+      const end = endBy(saved.error);
+      return 'error' in end ? { ...end, error: keptOf(end.error, execution) } : end;
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import {
+  type DispatchRequest,
+  sampleMessages,
+  type SampleScope,
+  type SampleSender,
+  storeSamples,
+  withRedis,
+  withRedisIfFast,
+} from '../../../src/internal';
+import { brokerOf, redisOf, selectedRedisCredential } from '../forms/credentials';
+import { isTest, projectOf } from '../n8nInternals/runningExecution/execution';
+
+/** How long a test waits for Redis to store its samples. No longer than Dispatch itself waits for Redis. */
+const WAIT_MS = 2000;
+
+/** Samples belong to the workflow's project. If n8n does not name the project, they belong to the workflow alone. */
+export async function sampleScopeOf(context: IExecuteFunctions): Promise<SampleScope> {
+  const project = await projectOf(context);
+  const owner = project
+    ? `project ${project}`
+    : `workflow ${context.getWorkflow().id ?? context.getExecutionId()}`;
+  return { owner: `${context.getInstanceId()} ${owner}`, vhost: (await brokerOf(context)).vhost };
+}
+
+/**
+ * Makes the first requests of a test available to the test of their trigger. Does nothing in a production execution or
+ * without Redis, and never throws.
+ *
+ * @param sender for the children of a group, the `work` of their fan-out
+ * @returns the queues that got samples
+ */
+export async function keepSamples(
+  context: IExecuteFunctions,
+  requests: readonly DispatchRequest[],
+  sender: SampleSender = {},
+): Promise<string[]> {
+  if (requests.length === 0 || !isTest(context) || !selectedRedisCredential(context)) return [];
+  const source = { node: context.getNode().name, workflow: context.getWorkflow().name ?? '' };
+  const stored = await withRedisIfFast(
+    async (use) => await withRedis(await redisOf(context), use),
+    async (redis) =>
+      storeSamples(redis, await sampleScopeOf(context), source, sampleMessages(requests, sender)),
+    WAIT_MS,
+  );
+  return (stored ?? []).flatMap(({ exchange, routingKey }) => (exchange === '' ? routingKey : []));
+}

@@ -1,0 +1,121 @@
+import type { INodeExecutionData } from 'n8n-workflow';
+
+import {
+  checkDepth,
+  claimsWithin,
+  creatorOf,
+  type ExecutionEnd,
+  type FailedOutput,
+  type RunError,
+  type TaskOutput,
+} from '../../../src/internal';
+import { deliveryOf, liveTokenOf } from './deliveryFinder';
+import { nameOfRecord } from './origin';
+import type { ExecutionRecord } from '../n8nInternals/otherExecutions/executionRecord';
+import { type LastFailure, lastOutputs } from '../n8nInternals/runData/lastOutput';
+import { INVALID_RESULT, refusalsIn } from './refusedResults';
+import { keptOf, readRunError } from './runError';
+import { flowIn, setWarning } from '../n8nInternals/runData/nodeRuns';
+import { withCauses } from '../n8nInternals/runData/ownErrors';
+
+/**
+ * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
+ * JSON, and several items yield an array.
+ *
+ * @returns undefined unless the trigger `storesOutputAsResult`, or if the execution record cannot be read
+ */
+export function taskOutputsOf(execution: string, record: ExecutionRecord): ExecutionEnd['outputs'] {
+  try {
+    return readOutputs(execution, record);
+  } catch {
+    // Do not throw: the end of the execution must be reported even if its results cannot be read. They are marked as
+    // omitted.
+    return undefined;
+  }
+}
+
+/** Explains at its last node why an execution that n8n shows as successful has not finished its task. */
+export function warnOfLastErrors(record: ExecutionRecord, outputs: ExecutionEnd['outputs']): void {
+  for (const output of outputs?.values() ?? []) {
+    const { name, node } = output.kind === 'failed' ? output.error : {};
+    if (!node || name === INVALID_RESULT) continue;
+    const remedy = 'To accept the error, connect another node after this one.';
+    setWarning(
+      record,
+      node,
+      'An attempt fails if its last node outputs only errors, unless Task: Complete has run. ',
+      remedy,
+    );
+  }
+}
+
+function readOutputs(
+  execution: string,
+  record: ExecutionRecord,
+): Map<string, TaskOutput | FailedOutput> | undefined {
+  const all = lastOutputs(record);
+  if (!all) return undefined;
+  const deliveries = all.map(({ start }) => deliveryOf(start.json) ?? '');
+  // In a batch, stored payloads are owned by the execution, so all of its tasks may reference them.
+  const shared = all.length > 1 ? nameOfRecord(execution, record) : undefined;
+  const outputs = new Map<string, TaskOutput | FailedOutput>();
+  for (const [at, { start, items, failure }] of all.entries()) {
+    const own = deliveries[at] ?? '';
+    const token = liveTokenOf(own);
+    if (!token) continue;
+    const refusal = refusalsIn(flowIn(record)).find(({ delivery }) => delivery === own);
+    const error = refusal?.error ?? (failure && errorOf(failure, record));
+    if (error) {
+      outputs.set(token.key, { kind: 'failed', error: keptOf(error, execution) });
+      continue;
+    }
+    const access = {
+      // Tasks sent by release 1.0 carry no list of permissions, so they may read every stored payload that they
+      // reference.
+      // @compat 1.0.0 data
+      given: token.rights ?? claimsWithin(start.json),
+      creator: shared ?? creatorOf(token),
+      hasStatusUrl: token.client !== undefined,
+    };
+    const output = outputOf(items, own, deliveries);
+    outputs.set(token.key, output.kind === 'json' ? { ...output, ...access } : output);
+  }
+  return outputs;
+}
+
+const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunError =>
+  readRunError({ node }, withCauses(error, record));
+
+function outputOf(
+  items: readonly INodeExecutionData[] | undefined,
+  own: string,
+  deliveries: readonly string[],
+) {
+  const notPaired = { kind: 'omitted', reason: 'not_paired' } as const;
+  if (!items) return notPaired;
+  if (items.length === 0) return { kind: 'none' } as const;
+  try {
+    const values = items.map(({ json }) => json);
+    const text = JSON.stringify(checkDepth('Result', values.length === 1 ? values[0] : values));
+    // If the output contains another task's delivery token, n8n has linked the output item to the wrong task. This
+    // happens when a node reorders items without setting `pairedItem`, because n8n then links items by position.
+    if (deliveries.some((one) => one !== own && text.includes(one))) return notPaired;
+    const hasFiles = items.some(({ binary = {} }) => Object.keys(binary).length > 0);
+    return { kind: 'json', json: withoutDelivery(text, own), hasFiles } as const;
+  } catch {
+    return { kind: 'omitted', reason: 'not_json' } as const;
+  }
+}
+
+/**
+ * Removes the trigger's `swarm` metadata at any depth of a result, and masks other copies of the delivery token. Anyone
+ * who read the token could use it to act on behalf of the task.
+ *
+ * @param json the serialised result
+ */
+export function withoutDelivery(json: string, delivery: string): string {
+  const drop = (name: string, value: unknown) =>
+    name === 'swarm' && deliveryOf({ swarm: value }) !== undefined ? undefined : value;
+  const rest = json.includes('"swarm":') ? JSON.stringify(JSON.parse(json), drop) : json;
+  return rest.replaceAll(delivery, '***');
+}

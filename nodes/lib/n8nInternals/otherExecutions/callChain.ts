@@ -1,0 +1,123 @@
+import type {
+  ExecutionStatus,
+  IConnections,
+  IExecuteFunctions,
+  INode,
+  IRunExecutionData,
+  IWorkflowBase,
+  WorkflowExecuteMode,
+} from 'n8n-workflow';
+
+import { undeclared } from '../access/context';
+import { reportMissing } from '../access/report';
+import { n8nService } from '../access/services';
+import { nodesOfWorkflow } from '../runningExecution/workflowNodes';
+
+/** One execution in a sub-workflow call chain: the running execution, or a caller that is waiting for it. */
+export interface ChainLink {
+  readonly id: string;
+  readonly mode: WorkflowExecuteMode | undefined;
+  /** The status in n8n's database, if this entry is a calling execution. Undefined for the current execution. */
+  readonly status: ExecutionStatus | undefined;
+  readonly workflowId: string | undefined;
+  /** The workflow's nodes. Empty if the workflow cannot be read. */
+  readonly nodes: readonly INode[];
+  /** The workflow's node connections, if this entry is a calling execution. Empty for the current execution. */
+  readonly connections: IConnections;
+  /**
+   * The names of the nodes that are known to have run, in order. The list may be incomplete for a calling execution,
+   * whose record was last saved when it started or resumed.
+   */
+  readonly ran: readonly string[];
+  /** Whether this is a sub-workflow whose caller does not wait for it. */
+  readonly isDetached: boolean;
+}
+
+interface StoredExecution {
+  readonly mode?: WorkflowExecuteMode;
+  readonly status?: ExecutionStatus;
+  readonly data?: IRunExecutionData | undefined;
+  readonly workflowData?: Pick<IWorkflowBase, 'id' | 'nodes'> & Partial<IWorkflowBase>;
+}
+
+interface ExecutionStore {
+  findSingleExecution(id: string, options?: object): Promise<StoredExecution | undefined>;
+}
+
+/** The maximum depth of nested sub-workflows to follow. */
+const MAX_DEPTH = 100;
+
+/**
+ * Returns the running execution followed by the callers that are waiting for it, nearest first. The chain stops at a
+ * caller that has no execution record, such as an MCP Server Trigger in regular mode.
+ */
+export async function readCallChain(context: IExecuteFunctions): Promise<ChainLink[]> {
+  let id = context.getExecutionId();
+  let stored: StoredExecution | undefined = {
+    mode: context.getMode(),
+    data: undeclared(context).runExecutionData,
+    workflowData: { id: context.getWorkflow().id ?? '', nodes: nodesOfWorkflow(context) },
+  };
+  const chain: ChainLink[] = [];
+  while (stored && chain.length < MAX_DEPTH) {
+    const link = linkOf(id, stored);
+    chain.push(link);
+    const parent: string | undefined = stored.data?.parentExecution?.executionId;
+    if (link.mode !== 'integrated' || link.isDetached || parent === undefined) break;
+    id = parent;
+    stored = await readCaller(context, id).catch(() => undefined);
+  }
+  return chain;
+}
+
+/**
+ * Reads an execution's status from n8n's database. Returns `deleted` if the record is gone, or undefined if the lookup
+ * fails.
+ */
+export async function readStatus(id: string): Promise<ExecutionStatus | 'deleted' | undefined> {
+  return await executionStore()
+    ?.findSingleExecution?.(id)
+    .then((stored) => (stored ? stored.status : 'deleted'))
+    .catch(() => undefined);
+}
+
+/**
+ * Returns n8n's service for reading executions. On earlier n8n versions, returns `ExecutionRepository` instead. That
+ * class reads only from the database, which is where those versions keep all execution data.
+ */
+export function executionStore(): Partial<ExecutionStore> | undefined {
+  const store = n8nService<ExecutionStore>('ExecutionPersistence');
+  return store?.findSingleExecution ? store : n8nService('ExecutionRepository');
+}
+
+async function readCaller(
+  context: IExecuteFunctions,
+  id: string,
+): Promise<StoredExecution | undefined> {
+  const store = executionStore();
+  const stored = await store?.findSingleExecution?.(id, { includeData: true, unflattenData: true });
+  if (store?.findSingleExecution && (!stored || stored.workflowData?.nodes)) return stored;
+  reportMissing(context, 'caller_workflow');
+  const data = await context.getExecutionDataById(id);
+  return data && { data };
+}
+
+function linkOf(id: string, { mode, status, data, workflowData }: StoredExecution): ChainLink {
+  const runs = Object.entries(data?.resultData?.runData ?? {})
+    .flatMap(([name, all]) => all.map((run) => ({ name, at: run?.startTime ?? 0 })))
+    .sort((one, other) => one.at - other.at);
+  // n8n saves an execution when it starts or resumes. At that point the trigger or the resumed node is still on top of
+  // the stack of pending nodes, so count the top node as having run.
+  const top = status === undefined ? undefined : data?.executionData?.nodeExecutionStack?.[0];
+  const isEntry = top !== undefined && (!top.source || top.node.disabled === true);
+  return {
+    id,
+    mode: mode ?? data?.executionData?.runtimeData?.source,
+    status,
+    workflowId: workflowData?.id,
+    nodes: workflowData?.nodes ?? [],
+    connections: workflowData?.connections ?? {},
+    ran: [...runs.map(({ name }) => name), ...(isEntry ? [top.node.name] : [])],
+    isDetached: data?.parentExecution?.shouldResume === false,
+  };
+}

@@ -1,0 +1,102 @@
+import type { INode, INodeExecutionData, IRunExecutionData, ITaskData } from 'n8n-workflow';
+
+import { fieldsIn, firstIn, stringIn } from '../../../../src/internal';
+import { wordingsOf } from '../access/n8nTexts';
+import { errorsWith } from './nodeRuns';
+
+/* Tells a node's own errors from data, in the output of a node that fails without failing its execution. */
+
+/**
+ * A node whose On Error setting is to continue, an AI Agent, or Execute Sub-workflow. It is stored in the execution
+ * record.
+ */
+export interface LenientNode extends Pick<INode, 'name' | 'type'> {
+  readonly onError: NonNullable<INode['onError']>;
+}
+
+/** One run of a node. */
+export interface NodeRun {
+  readonly node: string;
+  readonly index: number;
+  readonly task: ITaskData;
+}
+
+const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
+export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
+
+export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
+  nodes.flatMap(({ name, type, disabled, continueOnFail, onError }) => {
+    onError ??= continueOnFail ? 'continueRegularOutput' : 'stopWorkflow';
+    return !disabled && (onError !== 'stopWorkflow' || isAgent(type) || isCall(type))
+      ? { name, type, onError }
+      : [];
+  });
+
+/** n8n takes an item for an error if it has `error` and no other fields than these. Database nodes add the last two. */
+const ERROR_FIELDS = ['error', 'message', 'details', 'description', 'item'];
+
+/** The errors that sub-workflows have returned as items. Maps an item's `json` to the objects that describe its error. */
+export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
+
+const RETURNED = 'agentSwarmReturnedErrors';
+
+/** Reads the errors from a flow context. This also works in a saved record, because n8n preserves object identity. */
+export const returnedErrorsIn = (flow: Readonly<Record<string, unknown>> = {}) =>
+  new Map(flow[RETURNED] as ReturnedErrors | undefined);
+
+export function storeReturnedErrors(flow: Record<string, unknown>, errors: ReturnedErrors): void {
+  if (errors.size > 0 || flow[RETURNED]) flow[RETURNED] = [...errors];
+}
+
+/**
+ * Returns the objects that describe the error that `item` stands for, or undefined if it is data.
+ *
+ * @param run the run that has output the item
+ */
+export function errorIn(
+  item: INodeExecutionData,
+  { task }: NodeRun,
+  node: LenientNode,
+  returned: ReturnedErrors,
+): readonly unknown[] | undefined {
+  const { json } = item;
+  // If the node threw, n8n has passed its input on.
+  if (task.error) return [task.error];
+  if (isCall(node.type) && returned.has(json)) return returned.get(json);
+  if (isAgent(node.type) && wordingsOf('agentStopped').includes(json.output as string))
+    return [json.output];
+  if (node.onError === 'stopWorkflow' || !json.error) return undefined;
+  const isError =
+    Object.keys(json).every((name) => ERROR_FIELDS.includes(name)) ||
+    (node.onError === 'continueErrorOutput' && task.data?.main?.at(-1)?.includes(item));
+  return isError ? [item.error, json.error, json.details, { message: json.message }] : undefined;
+}
+
+/** Adds what the sub-nodes' runs say about an error. An agent's error item has nothing but the message. */
+export const withCauses = (error: readonly unknown[], record: IRunExecutionData): unknown[] => [
+  ...error,
+  ...errorsWith(record, firstIn(error, stringIn)),
+];
+
+const textOf = ({ json: { error } }: INodeExecutionData): unknown =>
+  typeof error === 'string' ? error : fieldsIn(error).message;
+
+/** Nodes of one kind, such as a request and its fallback, can fail with the same message. */
+const kindOf = (type: string): string => (type.includes('langchain.') ? 'ai' : type);
+
+/** Returns whether an error item only repeats the error of an earlier node, as the output of a node that logs it can. */
+export function isPassedOn(
+  item: INodeExecutionData,
+  run: NodeRun,
+  node: LenientNode,
+  runs: readonly NodeRun[],
+  lenient: readonly LenientNode[],
+): boolean {
+  const text = textOf(item);
+  if (run.task.error || text === undefined) return false;
+  const origin = runs.find(({ task }) =>
+    task.data?.main?.some((items) => items?.some((one) => textOf(one) === text)),
+  );
+  const type = lenient.find(({ name }) => name === origin?.node)?.type ?? '';
+  return kindOf(type) !== kindOf(node.type);
+}

@@ -1,0 +1,162 @@
+import { randomUUID } from 'node:crypto';
+
+import type { Job } from '../../../base/core/jobs';
+import { currentTime, HOUR_MS } from '../../../base/core/time';
+import { textIn } from '../../../base/core/values/text';
+import type { EmitEvent } from '../../../base/domain/events';
+import type { RetryLater, RunResult, TaskOutcome } from '../../../base/domain/outcome';
+import type { Task } from '../../../base/domain/task';
+import { heldGroupOf } from '../../../base/messages/backlogGroup';
+import { conversationHeaderOf } from '../../../base/messages/conversation';
+import { BudgetHolds, WHOLE_QUEUE } from '../../queues/budgetHolds';
+import { requestTrial } from '../../queues/controls';
+import { wordingOfHolds } from '../../queues/holdWording';
+import { ownerOf } from '../../tasks/cancel/rule';
+import { HeldTasks, type HeldTasksOptions } from '../../tasks/lifecycle/heldTasks';
+import type { Requeue } from './exits';
+import { PASS, type Verdict } from './gate';
+import { RENEWAL } from './holdTimes';
+import type { Limit, PermitReply, PermitRequest } from './limit';
+import type { Demand } from './scheduler/entry';
+import type { Permit, Ticket } from './ticket';
+
+export interface BudgetGateOptions extends Omit<HeldTasksOptions, 'holds'> {
+  readonly queue: string;
+  readonly emit: EmitEvent;
+}
+
+const PUBLICATIONS_MS = 3000;
+
+const lineOf = (scope: string): string => `budget:${scope}`;
+
+/** A person waits for the reply in a conversation, so its task fails at once instead of being held. */
+const isOfConversation = ({ delivery }: Task): boolean => conversationHeaderOf(delivery) !== '';
+
+const passesTrial = (result: RunResult): boolean =>
+  result.kind === 'complete' || (result.kind === 'ended' && !('error' in result.end));
+
+/** Makes tasks wait while a spent budget holds their queue or tenant. `budgetHolds.ts` describes a hold's life. */
+export class BudgetGate implements Limit {
+  readonly tasks: HeldTasks;
+  private readonly holds: BudgetHolds;
+  private readonly trials = new Set<Ticket>();
+  private hasStarted = false;
+
+  constructor(private readonly options: BudgetGateOptions) {
+    this.holds = new BudgetHolds(options.redis, options.queueId);
+    this.tasks = new HeldTasks({ ...options, holds: this.holds });
+  }
+
+  /** Reads the holds, and asks for a trial, because the trigger may have been published with a new limit. Idempotent. */
+  async start(): Promise<void> {
+    if (this.hasStarted) return;
+    await requestTrial(this.options.redis, this.options.queueId);
+    await this.load();
+    this.hasStarted = true;
+  }
+
+  /** @param wake makes the first task of a line ask again */
+  job(wake: (line: string) => void): Job {
+    return {
+      everyMs: HOUR_MS,
+      subscribe: () =>
+        this.holds.listen((scope) => {
+          this.tasks.isInUse = true;
+          // The budget may have rejected another task while the trial waits for a later limit.
+          for (const trial of this.trials)
+            if (this.scopesOf(trial.task).includes(scope)) this.trials.delete(trial);
+          wake(lineOf(scope));
+        }),
+      run: async () => {
+        await this.load();
+        await this.tasks.renew();
+      },
+    };
+  }
+
+  /** Asks for a trial when the workflow is published. It looks only during a hold, because it reads n8n's database. */
+  publicationsJob(wasPublished: () => Promise<boolean>): Job {
+    const { redis, queueId, waitForRedis } = this.options;
+    return {
+      everyMs: PUBLICATIONS_MS,
+      run: async ({ signal }) => {
+        if (this.holds.isEmpty || !(await wasPublished())) return;
+        await waitForRedis(() => requestTrial(redis, queueId), signal);
+      },
+    };
+  }
+
+  /** Begins a hold if a budget has rejected the task. Returns the outcome with which to settle the task. */
+  async postponed(task: Task, outcome: RetryLater): Promise<TaskOutcome> {
+    const { queue, waitForRedis, emit } = this.options;
+    const { message } = outcome;
+    if (!outcome.spent) return outcome;
+    if (isOfConversation(task)) return { kind: 'dead_letter', reason: 'budget_exceeded', message };
+    const spent = { ...outcome.spent, tenant: textIn(outcome.spent.tenant) ?? WHOLE_QUEUE };
+    // A model node may charge a tenant that the message does not name. That tenant's tasks cannot be recognised here.
+    if (![WHOLE_QUEUE, ownerOf(task).tenant].includes(spent.tenant)) return outcome;
+    if (await waitForRedis(() => this.holds.hold(spent))) {
+      const { text, detail, hint } = wordingOfHolds(queue, [spent]);
+      emit('budget_hold', { text: `${text} ${detail} ${hint}` });
+    }
+    return { ...outcome, afterMs: RENEWAL.delayMs };
+  }
+
+  demandOf(task: Task): Demand | undefined {
+    const [scope] = this.scopesOf(task);
+    // A redelivery may have an outcome to settle, and an overdue task is dead-lettered. Both need the lease.
+    if (scope === undefined || task.delivery.redelivered) return undefined;
+    if ((task.deadline ?? Infinity) <= currentTime()) return undefined;
+    const [line, group] = [lineOf(scope), heldGroupOf(task, scope)];
+    return { wait: 'budget', line, group, atOnce: Infinity, takesSlot: true, hasOwnGroup: true };
+  }
+
+  async acquire(ticket: Ticket, { ended }: PermitRequest): Promise<PermitReply> {
+    const { task, signal, demand } = ticket;
+    const scopes = this.scopesOf(task);
+    const [scope] = scopes;
+    const free = { kind: 'granted', permit: { end: ended } } as const;
+    // If another hold applies by now, the task must not block this line. `confirm` sends it to the other one.
+    if (scope === undefined || lineOf(scope) !== demand?.line) return free;
+    const trial = randomUUID();
+    const claim = () => this.holds.claimTrial(scopes, trial);
+    if (!(await this.options.waitForRedis(claim, signal))) return { kind: 'refused', waitMs: 0 };
+    if (this.scopesOf(task).length === 0) return free;
+    return { kind: 'granted', permit: this.beginTrial(ticket, scopes, trial, ended) };
+  }
+
+  recordWait(task: Task): void {
+    this.tasks.add(task);
+  }
+
+  /** The gate for a leased task, which may have arrived before its hold began. It returns to wait in line. */
+  confirm(ticket: Ticket): Verdict<Requeue> {
+    const [scope] = this.scopesOf(ticket.task);
+    if (scope === undefined || this.trials.has(ticket)) return PASS;
+    ticket.group = heldGroupOf(ticket.task, scope);
+    return RENEWAL;
+  }
+
+  private scopesOf(task: Task): string[] {
+    if (this.holds.isEmpty || isOfConversation(task)) return [];
+    return this.holds.scopesOf(ownerOf(task).tenant);
+  }
+
+  private async load(): Promise<void> {
+    await this.holds.load();
+    await this.tasks.load();
+  }
+
+  private beginTrial(ticket: Ticket, scopes: string[], trial: string, ended: () => void): Permit {
+    let hasPassed = false;
+    this.trials.add(ticket);
+    return {
+      ran: (result) => void (hasPassed = passesTrial(result)),
+      end: () => {
+        this.trials.delete(ticket);
+        // If this fails, the trial passes when its time is up.
+        void this.holds.endTrial(scopes, trial, hasPassed).then(ended, ended);
+      },
+    };
+  }
+}

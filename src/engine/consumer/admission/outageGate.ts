@@ -1,0 +1,157 @@
+import type { Job } from '../../../base/core/jobs';
+import { mask } from '../../../base/core/mask';
+import { ClosedError, sleep } from '../../../base/core/retryWhileUnavailable';
+import { type ConsumerSettings, maxBackoff } from '../../../base/domain/settings';
+import { truncate } from '../../../base/core/text';
+import type { EmitEvent } from '../../../base/domain/events';
+import type { RunResult } from '../../../base/domain/outcome';
+import type { RedisClient } from '../../../base/redis/client';
+import {
+  deleteOutage,
+  type KnownOutage,
+  WRITE_OUTAGE_EVERY_MS,
+  writeOutage,
+} from '../../queues/outage';
+import { failsAlone } from '../../tasks/lifecycle/failsAlone';
+import { releaseAfterOutage } from '../../tasks/lifecycle/retryNow';
+import { CircuitBreaker } from './circuitBreaker';
+import type { Requeue } from './exits';
+import type { Verdict } from './gate';
+import { holdUntil, RENEWAL } from './holdTimes';
+import type { Permit, Ticket } from './ticket';
+import { errorOf, healthSignalOf } from '../../../base/failures/classify';
+
+/** Backoff between trial executions during an outage. The cap is low because a trial costs only one execution. */
+const BACKOFF = { baseMs: 1000, factor: 4, capMs: 60_000 };
+/** How often a waiting delivery polls the circuit breaker. */
+const CHECK_EVERY_MS = 500;
+const MAX_ERROR = 300;
+
+export interface OutageGateOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  /** The retry backoff in these settings also caps the backoff between trial executions. */
+  readonly settings: ConsumerSettings;
+  readonly emit: EmitEvent;
+  /** Runs `job` now. */
+  requestJob(): void;
+}
+
+/** Applies the circuit breaker to deliveries: during an outage, only one trial task at a time is admitted. */
+export class OutageGate {
+  private readonly breaker: CircuitBreaker;
+  private outage: KnownOutage | undefined;
+  /** The outage that this trigger has written to Redis, and has yet to delete. */
+  private written: KnownOutage | undefined;
+  /**
+   * When an outage ends, the retries that it caused are run early. `ended` counts the outages that have ended, and
+   * `released` counts the outages whose retries have been sent.
+   */
+  private ended = 0;
+  private released = 0;
+
+  constructor(private readonly options: OutageGateOptions) {
+    this.breaker = new CircuitBreaker((tries) =>
+      Math.max(
+        Math.min(maxBackoff(options.settings.retry, tries), maxBackoff(BACKOFF, tries)),
+        BACKOFF.baseMs,
+      ),
+    );
+  }
+
+  get isOutage(): boolean {
+    return this.breaker.isOpen;
+  }
+
+  /** Lets the circuit breaker start its next trial execution without waiting for the backoff. */
+  hurry(): void {
+    this.breaker.hurry(performance.now());
+  }
+
+  /** Keeps the outage record in Redis up to date, and releases the waiting retries when an outage has ended. */
+  job(): Job {
+    const { redis, queueId } = this.options;
+    return {
+      everyMs: WRITE_OUTAGE_EVERY_MS,
+      isQuiet: true,
+      subscribe: ({ request }) => redis.listen(redis.keys.controlsChanged(queueId), request),
+      run: () => this.sweep(),
+      finish: () => this.save(undefined),
+    };
+  }
+
+  async enter(ticket: Ticket): Promise<Verdict<Requeue>> {
+    const { task, signal } = ticket;
+    const name = `${task.key} ${task.fingerprint}`;
+    if ((ticket.arrival.isRetry || task.replays) && !this.breaker.knows(name))
+      await this.recall(task.key, name);
+    for (;;) {
+      const now = performance.now();
+      const waitMs = this.breaker.waitMs(now);
+      if (waitMs === 0) return { kind: 'pass', permit: this.begin(name) };
+      if (now > holdUntil('outage', task, this.options.settings)) return RENEWAL;
+      ticket.waitsFor = 'outage';
+      await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
+      if (signal.aborted) throw new ClosedError('closed');
+    }
+  }
+
+  /** Tells the breaker about failures that it has not seen, because they were before a restart or in another process. */
+  private async recall(key: string, name: string): Promise<void> {
+    const { redis, queueId } = this.options;
+    if (await failsAlone(redis, { queueId, key }).catch(() => false)) this.breaker.disregard(name);
+  }
+
+  private begin(name: string): Permit {
+    const execution = this.breaker.begin();
+    let hasRun = false;
+    return {
+      ran: (result) => {
+        hasRun = true;
+        this.end(execution, name, result);
+      },
+      end: () => {
+        if (!hasRun) this.end(execution, name, undefined);
+      },
+    };
+  }
+
+  private end(execution: number, name: string, result: RunResult | undefined): void {
+    const { breaker, outage } = this;
+    const { emit } = this.options;
+    const { message = '', node, host } = (result && errorOf(result)) ?? {};
+    // The errors of most app nodes name no host, but each such node has one service.
+    breaker.end(execution, name, result && healthSignalOf(result), performance.now(), host ?? node);
+    if (breaker.isOpen === (outage !== undefined)) return;
+    if (outage) {
+      this.outage = undefined;
+      this.ended += 1;
+      emit('outage_ended', outage);
+    } else {
+      const error = truncate(mask(message), MAX_ERROR) + (node ? ` (node "${node}")` : '');
+      this.outage = { since: new Date().toISOString(), error };
+      emit('outage_began', this.outage);
+    }
+    this.options.requestJob();
+  }
+
+  private async sweep(): Promise<void> {
+    await this.save(this.outage);
+    const { ended } = this;
+    if (this.outage || this.released === ended) return;
+    await releaseAfterOutage(this.options.redis, this.options.queueId);
+    this.released = ended;
+  }
+
+  private async save(outage: KnownOutage | undefined): Promise<void> {
+    const { redis, queueId } = this.options;
+    if (outage) {
+      // Note the write first, because it may take effect even if its reply is lost.
+      this.written = outage;
+      await writeOutage(redis, queueId, outage);
+    } else if (this.written) {
+      await deleteOutage(redis, queueId, this.written);
+      this.written = undefined;
+    }
+  }
+}

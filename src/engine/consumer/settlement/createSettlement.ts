@@ -1,0 +1,222 @@
+import { Callbacks } from '../../callbacks/callbacks';
+import { type CallbackSettings, NO_CALLBACKS } from '../../callbacks/urls';
+import { type AgentSwarmError, messageOf } from '../../../base/core/errors';
+import type { Job } from '../../../base/core/jobs';
+import { retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
+import { currentTime } from '../../../base/core/time';
+import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
+import type { EmitEvent } from '../../../base/domain/events';
+import type { RunHost } from '../../../base/domain/host';
+import type { RetryLater, TaskOutcome } from '../../../base/domain/outcome';
+import {
+  type BrokerSettings,
+  type ConsumerSettings,
+  declaredDelayMs,
+} from '../../../base/domain/settings';
+import type { Task, WorkflowName } from '../../../base/domain/task';
+import { GroupProgress } from '../../groups/progress';
+import { releaseOf } from '../../../base/messages/release';
+import { extendResult, loadResult } from '../../payloads/resultPayloads';
+import type { TaskPayloads } from '../../payloads/taskPayloads';
+import type { QueueCounters } from '../../queues/counters';
+import { roundDelay } from '../../../base/rabbitmq/delayQueues';
+import { isMissing } from '../../../base/rabbitmq/errors';
+import { type ConfirmingPublisher, withPublisher } from '../../../base/rabbitmq/publisher';
+import { deadQueue } from '../../../base/rabbitmq/topology';
+import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
+import { signerOf } from '../../../base/redis/signingKeys';
+import { callbackFollowersJob, successorOf } from '../../tasks/outcomes/callbackFollowers';
+import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
+import { TaskStateStore } from '../../tasks/lifecycle/taskState';
+import { WaitingTasks } from '../../tasks/execution/waitNodePoller';
+import { decideNextState } from './retryPolicy';
+import { Settlement } from './settle';
+import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
+import type { IdWriter } from '../../tasks/lifecycle/idWriter';
+import type { ListWriter } from '../../tasks/lists/listWriter';
+import { errorOf } from '../../../base/failures/classify';
+
+export interface SettlementPartOptions {
+  readonly settings: ConsumerSettings;
+  readonly broker: BrokerSettings;
+  readonly reloadCredentials?: { readonly broker: () => Promise<BrokerSettings> };
+  readonly redis: RedisClient;
+  readonly queue: string;
+  readonly queueId: string;
+  /** ID of the dead-letter queue. */
+  readonly deadQueueId: string;
+  readonly host: RunHost;
+  readonly workflow: WorkflowName;
+  readonly callbacks?: CallbackSettings | undefined;
+  readonly payloads: TaskPayloads;
+  readonly queueCounters: QueueCounters;
+  readonly ids: IdWriter;
+  readonly lists: ListWriter;
+  readonly delayRoute: SettlementPublisherOptions['delayRoute'];
+  readonly waitForRedis: WaitForRedis;
+  readonly emit: EmitEvent;
+  /** Called when Redis is unavailable. */
+  onUnavailable(error: unknown): void;
+  /** Restores missing queues, exchanges and bindings. */
+  readonly guard?:
+    { request(): void; readonly restoring: Promise<unknown> | undefined } | undefined;
+  /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
+  hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
+  isOutage(): boolean;
+  /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
+  readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
+  /** Runs the job `callbacks` now. */
+  sendCallbacks(): void;
+}
+
+/** The components that act on a task's result: state changes, retries, dead letters, fan-out groups and callbacks. */
+export interface SettlementPart {
+  readonly settlement: Settlement;
+  readonly publisher: SettlementPublisher;
+  readonly groupProgress: GroupProgress;
+  readonly callbacks: Callbacks;
+  readonly waitingTasks: WaitingTasks;
+  readonly jobs: Partial<
+    Record<'callbacks' | 'callbackFollowers' | 'waitingTasks' | 'releasedRetries', Job>
+  >;
+}
+
+export function createSettlement(options: SettlementPartOptions): SettlementPart {
+  const { settings, redis, queue, queueId, host, workflow, emit } = options;
+  const { waitForRedis, onUnavailable, ids, lists } = options;
+  const onBrokerUnavailable = (error: AgentSwarmError) => {
+    emit('unavailable', { server: 'rabbitmq', error: error.message });
+    if (isMissing(error)) options.guard?.request();
+  };
+  const publisher = createPublisher(options, onBrokerUnavailable);
+  const groupProgress = new GroupProgress(
+    redis,
+    { refused: 'wait', onUnavailable },
+    settings.deadLetterPayloadMs,
+  );
+  const callbacks = new Callbacks({
+    settings: options.callbacks ?? NO_CALLBACKS,
+    redis,
+    queue,
+    queueId,
+    emit,
+    waitForRedis,
+    requestJob: options.sendCallbacks,
+    successorOf: (...task) => successorOf(redis, ...task),
+    async loadResult(stored, keepMs) {
+      await extendResult(redis, stored, keepMs);
+      return await loadResult(redis, stored);
+    },
+  });
+  const waitLimitMs = roundDelay(settings.waitLimitMs);
+  const waitingTasks = createWaitingTasks(options, waitLimitMs);
+  const settlement = new Settlement({
+    redis,
+    queue,
+    queueId,
+    workflow,
+    taskState: new TaskStateStore({
+      redis,
+      queueId,
+      waitForRedis,
+      ids,
+      lists,
+      deduplicationMs: 2 * settings.deduplicationMs,
+      expectsOutputs: host.reportsOutputs,
+    }),
+    publisher,
+    groupProgress,
+    callbacks,
+    waitLimitMs,
+    declaredDelayMs: declaredDelayMs(settings),
+    postponed: options.postponed,
+    decideNextState(result, { task, attemptInfo }) {
+      const { node = workflow.name, remedy } = errorOf(result) ?? {};
+      if (remedy) emit('futile_error', { node, remedy });
+      return decideNextState(result, {
+        task,
+        attemptInfo,
+        policy: settings.retry,
+        isOutage: options.isOutage(),
+        isEarly: releaseOf(task)?.cause === 'outage_ended',
+        now: currentTime(),
+        random: Math.random(),
+      });
+    },
+    hasDeadLetter: (id, orRemoved) =>
+      retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
+        refused: 'wait',
+        onUnavailable: onBrokerUnavailable,
+      }),
+    suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitingTasks.add(key, untilMs)),
+  });
+  const jobs = {
+    callbacks: callbacks.job(),
+    callbackFollowers: callbacks.mayCall
+      ? callbackFollowersJob(redis, queueId, callbacks)
+      : undefined,
+    waitingTasks,
+    releasedRetries: releasedRetriesJob({
+      redis,
+      queueId,
+      leaseMs: settings.leaseMs,
+      publish: (task, retry) => publisher.retry(task, retry),
+    }),
+  };
+  return { settlement, publisher, groupProgress, callbacks, waitingTasks, jobs };
+}
+
+function createPublisher(
+  options: SettlementPartOptions,
+  onUnavailable: (error: AgentSwarmError) => void,
+): SettlementPublisher {
+  const { settings, broker, redis, queue, delayRoute, payloads } = options;
+  const signer = signerOf(redis);
+  const deadLetterIndex = new DeadLetterIndex((use) => use(redis), options.deadQueueId);
+  // The publisher is pooled: all nodes in this process with the same credential share its connection.
+  const usePublisher = <T>(use: (publisher: ConfirmingPublisher) => Promise<T>) =>
+    withPublisher(broker, use, options.reloadCredentials?.broker);
+  const { topology } = settings;
+  const common = { onBlocked: onUnavailable, verifyOnly: topology.mode === 'verify' };
+  const forDeadLetter = { ...common, destination: deadQueue(topology) };
+  return new SettlementPublisher({
+    publisher: {
+      async publish(message) {
+        if (options.guard?.restoring) await options.guard.restoring;
+        const how = message.exchange === topology.deadExchange ? forDeadLetter : common;
+        await usePublisher((one) => one.publish(signer.sign(message), how));
+      },
+      checkExchange: (name) => usePublisher((one) => one.checkExchange(name)),
+    },
+    queue,
+    deadExchange: topology.deadExchange,
+    delayRoute,
+    payloads,
+    onUnavailable,
+    async indexDeadLetter(message) {
+      const { messageId, properties, ...signed } = signer.sign(message);
+      const deadLetter = { ...signed, properties: { ...properties, messageId } };
+      // Ignore errors: a dead letter that is missing from the index is added when the index is next read.
+      await deadLetterIndex.add(deadLetter).catch(() => undefined);
+    },
+  });
+}
+
+function createWaitingTasks(options: SettlementPartOptions, waitLimitMs: number): WaitingTasks {
+  const { settings, redis, queueId, host, queueCounters, emit } = options;
+  return new WaitingTasks({
+    redis,
+    queueId,
+    host,
+    waitLimitMs,
+    everyMs: settings.leaseMs / 3,
+    endUnknown(key, execution) {
+      queueCounters.endUnknown();
+      emit('end_unknown', { key, execution });
+    },
+    unreadable(execution, error) {
+      const message = `the record of execution ${execution} cannot be read: ${messageOf(error)}`;
+      emit('internal_error', { messageId: undefined, error: message });
+    },
+  });
+}

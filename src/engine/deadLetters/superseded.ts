@@ -1,0 +1,43 @@
+import { stringIn } from '../../base/core/fields';
+import { counted } from '../../base/core/format';
+import { HEADER } from '../../base/domain/names';
+import { fingerprint as fingerprintOf, readReference } from '../../base/domain/reference';
+import type { RedisClient } from '../../base/redis/client';
+import { hasFingerprint, readTask } from '../../base/redis/taskRecord';
+import type { DeadLetter, DeadLetterSummary } from './deadLetter';
+
+/**
+ * Returns whether an update with the dead letter's key was sent later, and has run or is running. A replay would then
+ * overwrite its result. Redis knows this for as long as it has the later task's record.
+ *
+ * @param fingerprint the hash of the dead letter's content, if known
+ */
+export async function isSuperseded(
+  redis: RedisClient,
+  queueId: string,
+  { id, key, first_seen: sent, reason }: DeadLetterSummary,
+  fingerprint = '',
+): Promise<boolean> {
+  if (key === null || sent === null || reason === 'idempotency_key_conflict') return false;
+  const task = await readTask(
+    redis,
+    { queueId, key },
+    'state',
+    'fingerprint',
+    'deadLetterId',
+    'sentAt',
+    'firstSeenAt',
+  );
+  if (task.state === 'canceled' || task.state === 'dead_lettered') return false;
+  const isOwn = task.deadLetterId === id || hasFingerprint(task, fingerprint);
+  return !isOwn && (task.sentAt ?? task.firstSeenAt ?? 0) >= Date.parse(sent);
+}
+
+/** Returns the fingerprint of a dead letter that was read for display, and therefore lacks its raw message. */
+export function shownFingerprint({ headers, body }: Partial<DeadLetter>): string | undefined {
+  const { data: reference } = readReference(body);
+  return stringIn(headers?.[HEADER.fingerprint]) ?? (reference && fingerprintOf(reference));
+}
+
+export const describeSuperseded = (count: number): string =>
+  `Superseded by a newer task with the same key: ${counted(count, 'dead letter')}. A replay applies the old update after the new one.`;

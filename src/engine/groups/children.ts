@@ -1,0 +1,381 @@
+import { randomUUID } from 'node:crypto';
+
+import { messageOf, RejectedError, ValidationError } from '../../base/core/errors';
+import type { Lineage } from '../../llm/spending/swarmLedger';
+import {
+  GROUP_TTL_MS,
+  type GroupSettings,
+  joinKey,
+  parseMembership,
+} from '../../base/domain/groups';
+import { HEADER } from '../../base/domain/names';
+import type { DispatchSettings } from '../../base/domain/settings';
+import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
+import { prepare, type Prepared, publishSigned } from '../dispatch/sendTask';
+import type { JoinSpec } from '../../base/messages/encode';
+import type { Outgoing } from '../../base/domain/message';
+import {
+  BrokerAvailability,
+  type CheckingPublisher,
+  KnownExchanges,
+  Window,
+} from '../../base/rabbitmq/bulkPublishing';
+import { missingQueueExplainer } from '../queues/startFailures';
+import { Batcher } from '../../base/redis/batcher';
+import type { RedisClient } from '../../base/redis/client';
+import { scheduleCheckScript } from '../../base/redis/dueSet';
+import { nonceOf, readGroupRecord } from '../../base/redis/groupRecord';
+import { luaScript } from '../../base/redis/script';
+import { lua } from '../../base/redis/scriptTypes';
+import { GROUP_KEYS } from '../../base/redis/scriptKeys';
+import { signerOf } from '../../base/redis/signingKeys';
+import { titleOf } from '../../base/domain/taskTitle';
+import type { GroupDescription } from './description';
+import { GroupProgress } from './progress';
+import { hasRoomForData, packData } from './sentData';
+import { indexGroup } from './swarmIndex';
+
+/** The dispatch request for a child task, without the fields that the group controls. */
+export type ChildRequest = Omit<
+  DispatchRequest,
+  'groupId' | 'deduplicateBy' | 'customKey' | 'delayMs'
+>;
+
+/** A validated child. Nothing is stored or sent yet. */
+export interface Child extends Prepared {
+  readonly index: number;
+}
+
+/** What a group stores about a child before it is published. */
+export interface RegisteredChild {
+  readonly task_id: string;
+  readonly key: string;
+  readonly intent: string;
+  readonly ref?: string | null | undefined;
+  /** The destination queue. Undefined if the child is routed through an exchange. */
+  readonly queue?: string | undefined;
+  /** An excerpt of the child's input. It must be hidden from dashboard users with the viewer role. */
+  readonly title?: string | undefined;
+}
+
+/** Validates a child's request. @throws ValidationError naming the child's index and the invalid field */
+export function readChild(
+  index: number,
+  request: ChildRequest,
+  group: string,
+  settings: DispatchSettings,
+): Child {
+  try {
+    const taskId = request.taskId ?? `${group}.${index}`;
+    const ids = { taskId, groupId: group, deduplicateBy: 'task_id' } as const;
+    return { index, ...prepare(readRequest({ ...request, ...ids }), settings) };
+  } catch (error) {
+    if (!(error instanceof ValidationError)) throw error;
+    throw new ValidationError(`Child ${index}`, `is not valid: ${error.message}`, error.hint);
+  }
+}
+
+/** Number of children registered per script call. */
+const CHUNK = 200;
+
+/** Key of the join task of a registered group. */
+export async function joinKeyOf(redis: RedisClient, group: string): Promise<string> {
+  const { nonce = '' } = await readGroupRecord(redis, group, 'nonce');
+  return joinKey({ group, nonce });
+}
+
+/**
+ * Registers a group and all of its children in Redis. Repeating the call for the same fan-out changes nothing.
+ *
+ * @returns the children's messages, or undefined if the group already existed
+ * @throws ValidationError if another fan-out is using the group ID. An ID is in use until the group's join task ends.
+ */
+export async function register(
+  redis: RedisClient,
+  work: {
+    readonly group: string;
+    readonly origin?: Origin;
+    readonly place?: string;
+    /** See `ARG.site` in `openGroup.lua`. */
+    readonly site?: string | undefined;
+    /** ID of the queue that receives the join task. */
+    readonly queueId: string;
+    readonly settings: GroupSettings;
+    readonly join: JoinSpec;
+    readonly children: readonly Child[];
+    readonly lineage?: Lineage;
+    readonly about?: GroupDescription;
+    /** Whether to keep the children's data for a retry of the parent task: see `sentData.ts`. */
+    readonly keepsData?: boolean | undefined;
+    message(child: Child, nonce: string): Promise<Outgoing>;
+  },
+): Promise<Outgoing[] | undefined> {
+  const { group, origin = 'event', place = '', queueId, settings, join, children, message } = work;
+  const keys = redis.keys.groupKeys(group);
+  const { deadlineMs, deduplicationMs, joinWhen, atLeast } = settings;
+  const writer = randomUUID();
+  const nonce = nonceOf(writer);
+  const ttlMs = deadlineMs + GROUP_TTL_MS;
+  // Schedule the deadline check first, so that the group still closes if this process dies during registration.
+  await scheduleCheckScript.run(
+    redis,
+    { set: redis.keys.joins(queueId) },
+    {
+      member: group,
+      delayMs: deadlineMs,
+      keepsDueTime: true,
+      ttlMs,
+      channel: redis.keys.joinsDue(queueId),
+    },
+  );
+  const state = await openGroupScript.run(redis, keys, {
+    writer,
+    total: children.length,
+    joinSpec: JSON.stringify({ ...join, nonce } satisfies JoinSpec),
+    deadlineMs,
+    rememberMs: deduplicationMs,
+    queueId,
+    minDone: { all: undefined, at_least: atLeast, first_success: 1 }[joinWhen],
+    stopsChildren: joinWhen === 'first_success',
+    ttlMs,
+    origin: origin === 'event' ? '' : origin.name,
+    mayBeFormer: origin !== 'event' && origin.formerName !== undefined,
+    place,
+    site: work.site,
+    lineage: work.lineage && JSON.stringify(work.lineage),
+    about: work.about && JSON.stringify(work.about),
+  });
+  if (state === 'taken') throw groupIdInUse(group);
+  if (state === 'open' || state === 'closed') return undefined;
+  if (state !== 'opening') throw groupOfAnother(group, state);
+  if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
+  const keepsData = work.keepsData && (await hasRoomForData(redis, children));
+  const messages: Outgoing[] = [];
+  for (let from = 0; from < children.length; from += CHUNK) {
+    const added = await Promise.all(
+      children.slice(from, from + CHUNK).map(async (child) => {
+        const sent = await message(child, nonce);
+        messages[child.index] = sent;
+        return {
+          index: child.index,
+          registered: JSON.stringify(registered(child, sent, work.about)),
+          message: packMessage(sent),
+          data: keepsData ? packData(child, sent) : undefined,
+        };
+      }),
+    );
+    const reply = await addChildrenScript.run(redis, keys, { writer, children: added });
+    if (reply === 'lost') return await lostGroup(redis, group);
+  }
+  const sealed = await sealGroupScript.run(redis, keys, { writer });
+  return sealed === 'lost' ? await lostGroup(redis, group) : messages;
+}
+
+function registered(
+  { request }: Child,
+  { headers }: Outgoing,
+  about: GroupDescription | undefined,
+): RegisteredChild {
+  const { task_id, intent, ref, data } = request.reference;
+  return {
+    ...{ task_id, key: headers[HEADER.idempotencyKey] as string, intent, ref },
+    queue: request.exchange === '' ? request.routingKey : undefined,
+    title: about?.hasTitles ? titleOf(data) : undefined,
+  };
+}
+
+/**
+ * Handles a group that was closed or overwritten while its children were being registered.
+ *
+ * @returns undefined if the group was closed because its parent task was canceled, which is not an error
+ * @throws RejectedError if a concurrent fan-out has taken over the group
+ */
+async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
+  const { isAbandoned } = await readGroupRecord(redis, group, 'isAbandoned');
+  if (isAbandoned) return undefined;
+  throw registeredByAnother(group);
+}
+
+function groupIdInUse(group: string): ValidationError {
+  return new ValidationError(
+    'Group ID',
+    `"${group}" is in use by an earlier group whose join has not finished: nothing was sent`,
+    'Remove the Group ID option, so that each fan-out gets its own group, or make the ID unique, for example with {{ $now.toISODate() }}.',
+  );
+}
+
+function registeredByAnother(group: string): RejectedError {
+  return new RejectedError(
+    'conflict',
+    `Another execution is fanning out the group "${group}" concurrently and has taken it over.`,
+    'This execution sent no tasks. Use different Group IDs for groups without a parent task.',
+  );
+}
+
+export interface PublishedChildren {
+  readonly children: number;
+  /** Children published by this call. */
+  readonly published: number;
+  /** Children that no queue accepted. They count as failed. */
+  readonly failed: number;
+}
+
+/** Error codes that affect only one message. Any other error, such as a missing permission, aborts publishing. */
+const OF_ONE_MESSAGE: ReadonlySet<string> = new Set([
+  'unroutable',
+  'nacked',
+  'too_large',
+  'not_found',
+]);
+/** Number of stored messages read or deleted per Redis command. */
+const PAGE = 200;
+
+/**
+ * Publishes the children that have not been published yet. A child that no queue accepts is counted as failed.
+ *
+ * @param messages the children's messages by index; undefined to read them from Redis
+ * @param maxUnconfirmed maximum number of messages awaiting a publisher confirm
+ * @throws UnavailableError when a server is unavailable. Calling again publishes the remaining children.
+ */
+export async function publishChildren(
+  redis: RedisClient,
+  publisher: CheckingPublisher,
+  group: string,
+  messages: readonly Outgoing[] | undefined,
+  maxUnconfirmed: number,
+): Promise<PublishedChildren> {
+  const { unpublished } = redis.keys.groupKeys(group);
+  const record = await readGroupRecord(redis, group, 'total', 'stopsChildren', 'joinCondition');
+  const result = { children: record.total ?? 0, published: 0, failed: 0 };
+  const closedBy = record.joinCondition?.closed_by;
+  // Publish nothing more in two cases:
+  // - The group timed out, and has already counted the remaining children as unpublished.
+  // - The group closed and canceled its remaining children.
+  if (closedBy === 'deadline' || (closedBy && record.stopsChildren)) return result;
+
+  const progress = new GroupProgress(redis, { limitMs: 0 });
+  const signer = await signerOf(redis).ready();
+  const exchanges = new KnownExchanges(publisher);
+  const broker = new BrokerAvailability();
+  const confirmed = new Batcher<number, void>(async (indexes) => {
+    await redis.ask((client) => client.hdel(unpublished, ...indexes.map(String)));
+    return indexes.map(() => undefined);
+  }, PAGE);
+  const explain = missingQueueExplainer((operation) => operation(redis), publisher.vhost);
+  const publish = async (index: number, message: Outgoing) => {
+    try {
+      await broker.use(() => exchanges.check(message.exchange));
+      await broker.use(() => publishSigned(message, publisher, signer));
+      await confirmed.call(index);
+      result.published += 1;
+    } catch (error) {
+      if (!(error instanceof RejectedError) || !OF_ONE_MESSAGE.has(error.code)) throw error;
+      const why = messageOf(await explain(error));
+      const end = { end: 'unpublished', reason: error.code, message: why } as const;
+      const child = parseMembership(message.headers[HEADER.child]);
+      if (child) await progress.count(child, end);
+      result.failed += 1;
+    }
+  };
+
+  const window = new Window(maxUnconfirmed);
+  let failure: Error | undefined;
+  const stored = () => storedMessages(redis, unpublished, result.children);
+  for await (const [index, message] of messages?.entries() ?? stored()) {
+    await window.waitForSpace();
+    if (failure) break;
+    const publishing = publish(index, message).catch((error: unknown) => {
+      failure ??= error as Error;
+    });
+    window.add(message.body.length, publishing);
+  }
+  await window.waitUntilEmpty();
+  if (failure) throw failure;
+  return result;
+}
+
+/** The messages that were not published yet, with their indexes. */
+async function* storedMessages(
+  redis: RedisClient,
+  unpublished: string,
+  total: number,
+): AsyncGenerator<[number, Outgoing]> {
+  for (let from = 0; from < total; from += PAGE) {
+    const length = Math.min(PAGE, total - from);
+    const indexes = Array.from({ length }, (_, at) => String(from + at));
+    const page = await redis.ask((client) => client.hmget(unpublished, ...indexes));
+    for (const [at, packed] of page.entries()) {
+      if (packed != null) yield [from + at, unpackMessage(packed)];
+    }
+  }
+}
+
+const OTHER_OWNERS = {
+  workflow: ['another workflow', 'Give the Group ID a prefix that differs between the workflows.'],
+  node: ['another Fan Out node', 'Give the Group ID a prefix that differs between the nodes.'],
+  call: [
+    'an earlier call of this node',
+    'Set the Group ID option to a value that differs for each item, loop pass and call of this workflow.',
+  ],
+} as const;
+
+function groupOfAnother(group: string, owner: keyof typeof OTHER_OWNERS): ValidationError {
+  const [name, remedy] = OTHER_OWNERS[owner];
+  return new ValidationError(
+    'Group ID',
+    `"${group}" belongs to ${name}, so no task was sent`,
+    remedy,
+  );
+}
+
+const openGroupScript = luaScript(__dirname, 'openGroup', {
+  keys: GROUP_KEYS,
+  args: {
+    writer: lua.text,
+    total: lua.numeral,
+    joinSpec: lua.text,
+    deadlineMs: lua.number,
+    rememberMs: lua.numeral,
+    queueId: lua.text,
+    minDone: lua.optional(lua.numeral),
+    stopsChildren: lua.flag,
+    ttlMs: lua.numeral,
+    origin: lua.text,
+    mayBeFormer: lua.flag,
+    place: lua.text,
+    site: lua.optional(lua.text),
+    lineage: lua.optional(lua.text),
+    about: lua.optional(lua.text),
+  },
+  reply: lua.reply<'opening' | 'open' | 'closed' | 'taken' | keyof typeof OTHER_OWNERS>(),
+});
+
+const addChildrenScript = luaScript(__dirname, 'addChildren', {
+  keys: GROUP_KEYS,
+  args: {
+    writer: lua.text,
+    children: lua.list({
+      index: lua.numeral,
+      registered: lua.text,
+      message: lua.text,
+      data: lua.optional(lua.text),
+    }),
+  },
+  reply: lua.reply<'opening' | 'lost'>(),
+});
+
+const sealGroupScript = luaScript(__dirname, 'sealGroup', {
+  keys: GROUP_KEYS,
+  args: { writer: lua.text },
+  reply: lua.reply<'open' | 'lost'>(),
+});
+
+/** Serialises a message for storage in Redis until it is published. */
+export function packMessage({ body, ...rest }: Outgoing): string {
+  return JSON.stringify({ ...rest, body: body.toString('utf8') });
+}
+
+export function unpackMessage(packed: string): Outgoing {
+  const { body, ...rest } = JSON.parse(packed) as Omit<Outgoing, 'body'> & { body: string };
+  return { ...rest, body: Buffer.from(body) };
+}

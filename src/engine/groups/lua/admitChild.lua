@@ -1,0 +1,22 @@
+-- Decides whether a child task may start. Also records the child's queue and key, so that it can be cancelled later.
+--
+-- The queue and key cannot be recorded when the group is created. An exchange may choose the queue, and the key changes
+-- if the child hands off or fans out.
+--
+-- ARG.task: `[queueId, key]` of the task (single-line JSON)
+-- Reply: 1 if the child must not start, else 0
+-- include engine/groups/marks
+-- include engine/groups/replays
+-- include base/redis/fields
+local field = 'tasks:' .. ARG.index
+local group = read_fields(KEY.group, 'state', 'stop', 'writer')
+if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 0 end
+if group.state == 'closed' and group.stop == '1' then return 1 end
+local known = redis.call('HGET', KEY.children, field)
+-- The replay of a reopened child has arrived, although its sender may have crashed before confirming it.
+local replaying = known and replaying_id()
+if replaying then confirm_replay(replaying) end
+if known and string.find(known, ARG.task, 1, true) then return 0 end
+if redis.call('EXISTS', KEY.children) == 1 then redis.call('HSET', KEY.children, field, known and known .. '\n' .. ARG.task or ARG.task) end
+mark_child(KEY.children, ARG.index, 'started')
+return 0

@@ -1,0 +1,19 @@
+-- Returns the status of a group, and closes the group if its deadline has passed.
+--
+-- ARG.fields: the hash fields to return for a closed group
+-- Reply, one of:
+--   - `gone`: the group was deleted or has expired
+--   - `joined`: the join has already been delivered
+--   - `wait`, ms until the deadline
+--   - `closed`, the values of the requested fields
+-- include engine/groups/closeGroup
+local group = read_fields(KEY.group, 'state', 'due', 'joined')
+if not group.state then return {'gone'} end
+if group.state ~= 'closed' then
+  local left = tonumber(group.due) - now_ms
+  if left > 0 then return {'wait', left} end
+  close('deadline')
+elseif group.joined == '1' then
+  return {'joined'}
+end
+return {'closed', redis.call('HMGET', KEY.group, unpack(ARG.fields))}

@@ -1,0 +1,195 @@
+import {
+  type ChildEnd,
+  GROUP_TTL_MS,
+  type GroupMembership,
+  type GroupName,
+} from '../../base/domain/groups';
+import {
+  retryWhileUnavailable,
+  type RetryWhileUnavailableOptions,
+} from '../../base/core/retryWhileUnavailable';
+import type { UsageReport } from '../../base/domain/usage';
+import type { Json } from '../../base/core/json';
+import { truncate } from '../../base/core/text';
+import type { TaskName } from '../../base/domain/task';
+import type { RedisClient } from '../../base/redis/client';
+import { scheduleCheckScript } from '../../base/redis/dueSet';
+import { luaScript } from '../../base/redis/script';
+import { lua } from '../../base/redis/scriptTypes';
+import { GROUP_KEYS } from '../../base/redis/scriptKeys';
+import { readTask } from '../../base/redis/taskRecord';
+import { resultOf } from '../../base/domain/outcome';
+import { extendResult } from '../payloads/resultPayloads';
+import { expireResults } from './results';
+
+/** How a child ended, as stored in its group. */
+export interface ChildCompletion {
+  readonly end: ChildEnd;
+  /** Why the child did not succeed, such as its dead-letter reason. */
+  readonly reason?: string | undefined;
+  readonly message?: string | undefined;
+  /**
+   * The child's result can refer to stored payloads. This lists the payloads that may be loaded; by default, all may.
+   */
+  readonly claims?: readonly string[] | undefined;
+  /** How the result was obtained. Undefined if the workflow reported it explicitly. */
+  readonly source?: 'automatic' | 'missing' | undefined;
+  /** The child's LLM usage at the time it ended. */
+  readonly usage?: UsageReport | undefined;
+  /**
+   * When the child was first delivered, when it ended, and how many attempts it took. Times are Unix time in ms. The
+   * dashboard timeline uses these values after the task record has expired.
+   */
+  readonly span?: readonly [from: number, to: number, attempts: number] | undefined;
+}
+
+/** The end of a child, as reported to its group. */
+interface ReportedEnd extends ChildCompletion {
+  /** The ID of the child's dead letter. The group ignores a dead letter that has been replayed: see `reopen.ts`. */
+  readonly deadId?: string | undefined;
+  readonly abandonsReplay?: boolean;
+}
+
+const END_FIELDS = [
+  'state',
+  'deadLetterId',
+  'reason',
+  'error',
+  'result',
+  'resultSource',
+  'delegatedTo',
+  'usage',
+  'firstSeenAt',
+  'endedAt',
+  'failedAttempts',
+] as const;
+
+/** Maximum length of a stored error message. Longer messages are truncated. */
+const MAX_MESSAGE = 200;
+
+/**
+ * Counts finished children in their groups. In a Redis Cluster, a group and its tasks may be on different nodes, so one
+ * script cannot update both. Instead the task's end is recorded first, then counted here, and only then is the delivery
+ * acked. Each step is idempotent, so a redelivery completes the sequence after a crash.
+ */
+export class GroupProgress {
+  /**
+   * @param keepDeadMs the minimum time to keep a group after its join task is dead-lettered. A replay of the join task
+   *   needs the group.
+   */
+  constructor(
+    private readonly redis: RedisClient,
+    private readonly retry: RetryWhileUnavailableOptions = {},
+    private readonly keepDeadMs = 0,
+  ) {}
+
+  /**
+   * Reads how a child task ended and counts it in its group. Does nothing if the task has not ended. Also skips a task
+   * that passed its work on with Fan Out or Hand Off, because the group counts the follow-up task instead.
+   */
+  async countTask(child: GroupMembership, task: TaskName): Promise<void> {
+    const { state, reason, error, usage, ...record } = await this.wait(() =>
+      readTask(this.redis, task, ...END_FIELDS),
+    );
+    const { firstSeenAt: from, endedAt: to } = record;
+    const span = from && to ? ([from, to, record.failedAttempts + 1] as const) : undefined;
+    if (state === 'done') {
+      if (record.delegatedTo === undefined) {
+        const { result, claims } = resultOf(record.result);
+        await this.count(
+          child,
+          { end: state, claims, source: record.resultSource, usage, span },
+          result,
+        );
+      }
+      return;
+    }
+    if (state !== 'dead_lettered' && state !== 'canceled') return;
+    const deadId = record.deadLetterId;
+    await this.count(child, { end: state, reason, message: error, usage, span, deadId });
+  }
+
+  /** Records the end of a join task in its group. Does nothing if the task has not ended. */
+  async countJoin({ group, nonce }: GroupName, task: TaskName): Promise<void> {
+    const { redis, keepDeadMs } = this;
+    const { state } = await this.wait(() => readTask(redis, task, 'state'));
+    if (state !== 'done' && state !== 'canceled' && state !== 'dead_lettered') return;
+    await this.wait(() =>
+      endJoinScript.run(redis, redis.keys.groupKeys(group), { nonce, state, keepDeadMs }),
+    );
+    await this.wait(() => expireResults(redis, group));
+  }
+
+  async count(child: GroupMembership, ended: ReportedEnd, result?: Json): Promise<void> {
+    const { redis } = this;
+    const { group, nonce, index } = child;
+    const { usage, span, deadId, abandonsReplay = false, ...known } = ended;
+    const { end, message } = known;
+    const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
+    const [, queueId, ttlMs = 0] = await this.wait(() =>
+      endChildScript.run(redis, redis.keys.groupKeys(group), {
+        nonce,
+        index,
+        ending: end,
+        completion: JSON.stringify({ ...completion, usage, span }),
+        deadId,
+        abandonsReplay,
+        result: result === undefined ? '' : JSON.stringify(result),
+      }),
+    );
+    await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
+    // The Lua script returns a queue ID only if the group has closed and its join task has not been sent yet.
+    if (queueId === '') return;
+    const [set, channel] = [redis.keys.joins(queueId), redis.keys.joinsDue(queueId)];
+    const due = { member: group, delayMs: 0, ttlMs: GROUP_TTL_MS, channel };
+    await this.wait(() => scheduleCheckScript.run(redis, { set }, due));
+  }
+
+  /**
+   * Returns whether a child may start. If so, records its task in the group, so that canceling the group can find it.
+   *
+   * @throws ClosedError when the signal aborts first
+   */
+  async admit(child: GroupMembership, task: TaskName, signal: AbortSignal): Promise<boolean> {
+    const { redis } = this;
+    const args = { ...child, task: JSON.stringify([task.queueId, task.key]) };
+    const run = () => admitChildScript.run(redis, redis.keys.groupKeys(child.group), args);
+    return (await this.wait(run, signal)) === 0;
+  }
+
+  private async wait<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return await retryWhileUnavailable(operation, { ...this.retry, ...(signal && { signal }) });
+  }
+}
+
+export const endChildScript = luaScript(__dirname, 'endChild', {
+  keys: GROUP_KEYS,
+  args: {
+    nonce: lua.text,
+    index: lua.numeral,
+    ending: lua.choice<ChildEnd>(),
+    completion: lua.text,
+    deadId: lua.optional(lua.text),
+    abandonsReplay: lua.flag,
+    result: lua.text,
+  },
+  reply:
+    lua.reply<
+      [kind: 'counted' | 'already' | 'late' | 'unknown', queueId: string, ttlMs?: number]
+    >(),
+});
+
+const admitChildScript = luaScript(__dirname, 'admitChild', {
+  keys: GROUP_KEYS,
+  args: { nonce: lua.text, index: lua.numeral, task: lua.text },
+  reply: lua.reply<0 | 1>(),
+});
+
+const endJoinScript = luaScript(__dirname, 'endJoin', {
+  keys: GROUP_KEYS,
+  args: {
+    nonce: lua.text,
+    state: lua.choice<'done' | 'canceled' | 'dead_lettered'>(),
+    keepDeadMs: lua.number,
+  },
+});

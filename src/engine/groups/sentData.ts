@@ -1,0 +1,57 @@
+import type { JsonObject } from '../../base/core/json';
+import type { Outgoing } from '../../base/domain/message';
+import { claimsIn } from '../../base/messages/claims';
+import type { RedisClient } from '../../base/redis/client';
+import { reserveMemory, UNREQUESTED_SHARE } from '../../base/redis/memory';
+import type { Prepared } from '../dispatch/sendTask';
+import { loadPayload } from '../payloads/payloads';
+
+/*
+ * A retry of a parent task reuses the group of its first attempt, but may have different input. The group therefore
+ * keeps the data that each child was sent with, as `data:<index>` in its `results` hash. Data that is already stored as
+ * a payload is kept as its claim.
+ */
+
+/** Number of children read per Redis command. */
+const PAGE = 200;
+
+/** Returns whether Redis has room for the data of these children. */
+export async function hasRoomForData(
+  redis: RedisClient,
+  children: readonly Prepared[],
+): Promise<boolean> {
+  const bytes = children.reduce((sum, { body, offload }) => sum + (offload ? 0 : body.length), 0);
+  return (await reserveMemory(redis, bytes, UNREQUESTED_SHARE)).kind === 'reserved';
+}
+
+/** Returns the JSON that a group stores of a child's data, or undefined if the child has no data. */
+export function packData(
+  { request, offload }: Prepared,
+  { headers }: Outgoing,
+): string | undefined {
+  const kept = offload ? claimsIn(headers).at(-1) : request.reference.data;
+  return kept == null ? undefined : JSON.stringify(kept);
+}
+
+/** Returns the data that each child of a group was sent with, by index. Data that was not kept is undefined. */
+export async function readSentData(
+  redis: RedisClient,
+  group: string,
+  total: number,
+): Promise<(JsonObject | undefined)[]> {
+  const { results } = redis.keys.groupKeys(group);
+  const unpack = async (packed: string | null) => {
+    const kept = packed === null ? undefined : (JSON.parse(packed) as JsonObject | string);
+    if (typeof kept !== 'string') return kept;
+    const payload = (await loadPayload(redis, kept))?.payload;
+    return payload?.kind === 'json' ? (payload.value as JsonObject) : undefined;
+  };
+  const all: (JsonObject | undefined)[] = [];
+  for (let from = 0; from < total; from += PAGE) {
+    const length = Math.min(PAGE, total - from);
+    const fields = Array.from({ length }, (_, at) => `data:${from + at}`);
+    const page = await redis.ask((client) => client.hmget(results, ...fields));
+    for (const packed of page) all.push(await unpack(packed));
+  }
+  return all;
+}

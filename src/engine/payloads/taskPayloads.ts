@@ -1,0 +1,203 @@
+import { checkData } from '../../base/jsonSchema/dataSchema';
+import { RejectedError, ValidationError } from '../../base/core/errors';
+import type { Delivery } from '../../base/domain/message';
+import { HEADER } from '../../base/domain/names';
+import { ClosedError, retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
+import { type ConsumerSettings, maxLife } from '../../base/domain/settings';
+import type { Json } from '../../base/core/json';
+import type { Reference } from '../../base/domain/reference';
+import type { Loaded, LoadPayloadResult, Task } from '../../base/domain/task';
+import { claimsIn, claimsNamed } from '../../base/messages/claims';
+import { completedData, markedClaims } from '../../base/messages/runData';
+import { extendPayloads, loadPayload, type Payload } from './payloads';
+import type { RedisClient, WaitForRedis } from '../../base/redis/client';
+
+/**
+ * Loads a task's payloads from Redis, and then validates the task's data. A task can have these payloads:
+ * - the payload that its `ref` points to
+ * - its own data, if that was too large for the message
+ * - in a conversation, the payloads of the individual chat messages
+ */
+export async function loadClaims(
+  redis: RedisClient,
+  task: Task,
+  settings: Pick<ConsumerSettings, 'dataSchema'>,
+): Promise<LoadPayloadResult> {
+  const { reference } = task;
+  const allowed = claimsIn(task.delivery.headers);
+  const named = [...new Set(claimsNamed(reference))];
+  const forbidden = named.find((claim) => !allowed.includes(claim));
+  // A signed message header lists the payloads that this task may load. Reject any other payload, so that a sender
+  // cannot read other senders' payloads.
+  if (forbidden !== undefined) {
+    const isMoved = HEADER.givenUp in task.delivery.headers;
+    return notFound(
+      isMoved
+        ? `the task references ${forbidden}, but its dead letter was moved directly in RabbitMQ, which does not restore access to stored payloads. Replay it instead.`
+        : `the task references ${forbidden}, but only tasks that an Agent Swarm node dispatched with access to the same Redis may reference a stored payload. Dispatch it again.`,
+    );
+  }
+  const wanted = new Set([...named, ...claimsOfMessages(task)]);
+  const found = await Promise.all([...wanted].map((claim) => find(redis, claim)));
+  // Only the task's own payloads are required. An earlier chat message's expired payload must not fail the
+  // conversation.
+  const missing = named.find((_claim, at) => !found[at]);
+  if (missing !== undefined) {
+    return notFound(
+      `nothing is stored under ${missing}: the payload expired, was deleted, or was lost by Redis`,
+    );
+  }
+  return withPayloads(
+    task,
+    found.filter((one) => one !== undefined),
+    settings,
+  );
+}
+
+const isRun = ({ delivery }: Task): boolean => HEADER.conversation in delivery.headers;
+
+/** Returns the payload references in a conversation task's chat messages, limited to those the task may load. */
+function claimsOfMessages(task: Task): string[] {
+  if (!isRun(task)) return [];
+  const allowed = claimsIn(task.delivery.headers);
+  return markedClaims(task.reference.data).filter((claim) => allowed.includes(claim));
+}
+
+function withPayloads(
+  task: Task,
+  claims: readonly Found[],
+  { dataSchema }: Pick<ConsumerSettings, 'dataSchema'>,
+): LoadPayloadResult {
+  const { reference } = task;
+  const valueOf = (claim: string | null | undefined) =>
+    claims.find((one) => one.claim === claim)?.value;
+  const data = (valueOf(reference.data_claim) ?? reference.data) as Reference['data'];
+  const payload = valueOf(reference.ref);
+  const opens = claims.flatMap((one) => one.opens);
+  const loaded = { kind: 'loaded', payload, claims, opens } as const;
+  if (!isRun(task))
+    return checkLoaded({ ...loaded, reference: { ...reference, data } }, dataSchema);
+  // Skip schema validation: a conversation's messages were validated individually when they were collected.
+  return { ...loaded, reference: { ...reference, data: data && completedData(data, valueOf) } };
+}
+
+const notFound = (message: string): LoadPayloadResult => ({
+  kind: 'not_loaded',
+  reason: 'payload_not_found',
+  message,
+});
+
+/**
+ * Validates a task's data, and cleans it if the schema says so. The fingerprint is still based on the data as sent, so
+ * that deduplication does not depend on the schema.
+ */
+export function checkLoaded(
+  loaded: Loaded,
+  dataSchema: ConsumerSettings['dataSchema'],
+): LoadPayloadResult {
+  if (!dataSchema) return loaded;
+  const { reference } = loaded;
+  const checked = checkData(reference.data ?? {}, dataSchema);
+  if (checked.kind === 'valid') {
+    return { ...loaded, reference: { ...reference, data: checked.data } };
+  }
+  const message = `the data does not match the Data Schema of Agent Swarm Trigger: ${checked.problem}`;
+  return { kind: 'not_loaded', reason: 'invalid_data', message };
+}
+
+interface Found {
+  readonly claim: string;
+  readonly leftMs: number;
+  readonly value: Json;
+  readonly opens: readonly string[];
+}
+
+async function find(redis: RedisClient, claim: string): Promise<Found | undefined> {
+  try {
+    const loaded = await loadPayload(redis, claim);
+    if (!loaded) return undefined;
+    const { payload, leftMs } = loaded;
+    return { claim, leftMs, value: toJson(payload), opens: payload.claims ?? [] };
+  } catch (error) {
+    // Treat a malformed reference or an invalid Redis value as a missing payload, because retrying cannot help.
+    if (error instanceof ValidationError) return undefined;
+    if (error instanceof RejectedError && error.code === 'conflict') return undefined;
+    throw error;
+  }
+}
+
+/** Converts a payload to JSON for an n8n item. Text becomes a string, and other files an object with Base64 content. */
+function toJson(payload: Payload): Json {
+  if (payload.kind === 'json') return payload.value;
+  const { bytes, contentType, fileName } = payload;
+  if (contentType.startsWith('text/')) return bytes.toString('utf8');
+  return {
+    content_type: contentType,
+    ...(fileName !== undefined && { file_name: fileName }),
+    base64: bytes.toString('base64'),
+  };
+}
+
+/** How long a TTL extension waits for Redis. Giving up is acceptable, because the payload keeps its current TTL. */
+const EXTEND_WAIT_MS = 5000;
+
+/**
+ * Loads the payloads of tasks, and keeps them from expiring while they may be needed. A payload's TTL is extended to
+ * cover all attempts of its task plus the deduplication window. If the task is dead-lettered, the TTL covers the dead
+ * letter's retention time. A TTL is never shortened.
+ */
+export class TaskPayloads {
+  private readonly spanMs: number;
+
+  constructor(
+    private readonly redis: RedisClient,
+    private readonly settings: ConsumerSettings,
+    private readonly waitForRedis: WaitForRedis,
+    private readonly onUnavailable: (error: unknown) => void,
+  ) {
+    this.spanMs = maxLife(settings) + settings.deduplicationMs;
+  }
+
+  /**
+   * Loads the payloads that a task references, waiting indefinitely while Redis is unavailable.
+   *
+   * @throws ClosedError when the signal aborts
+   */
+  async load(task: Task, signal: AbortSignal): Promise<LoadPayloadResult> {
+    const { reference } = task;
+    const { settings } = this;
+    if (claimsNamed(reference).length === 0 && claimsOfMessages(task).length === 0) {
+      if (signal.aborted) throw new ClosedError('closed');
+      const dataSchema = isRun(task) ? undefined : settings.dataSchema;
+      return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
+    }
+    const load = () => loadClaims(this.redis, task, settings);
+    const result = await this.waitForRedis(load, signal);
+    if (result.kind === 'loaded') {
+      // Only extend payloads whose remaining TTL is too short, to save calls to Redis.
+      const short = result.claims.filter(({ leftMs }) => leftMs < this.spanMs);
+      await this.extend(
+        short.map(({ claim }) => claim),
+        this.spanMs,
+      );
+    }
+    return result;
+  }
+
+  /** Extends the TTL of a task's payloads to cover a retry or requeue delay, so that they survive repeated waits. */
+  async extendForRetry({ headers }: Delivery, delayMs: number): Promise<void> {
+    await this.extend(claimsIn(headers), delayMs + this.spanMs);
+  }
+
+  async deadLettered({ headers }: Delivery): Promise<void> {
+    const { deadLetterPayloadMs } = this.settings;
+    if (deadLetterPayloadMs > 0) await this.extend(claimsIn(headers), deadLetterPayloadMs);
+  }
+
+  /** Extends payload TTLs on a best-effort basis: a failure is logged, and the task continues. */
+  private async extend(claims: readonly string[], minMs: number): Promise<void> {
+    await retryWhileUnavailable(() => extendPayloads(this.redis, claims, minMs), {
+      limitMs: EXTEND_WAIT_MS,
+    }).catch(this.onUnavailable);
+  }
+}

@@ -1,0 +1,29 @@
+-- Records that an n8n execution has started, and extends the leases of the tasks that it still owns.
+--
+-- KEY.tasks: all with the same hash tag
+-- ARG.tokens: for each task its fencing token and the first digits of its fingerprint
+-- Reply: for each task 1 if the execution may run it (even if Redis has lost its record), or 0 if the task has ended or
+-- another run has taken it over. 2 is like 1, for a task that has had an attempt before.
+-- include base/redis/fields
+-- include base/redis/fingerprint
+-- include base/redis/lease
+-- include engine/tasks/records/notDone
+local replies = {}
+for i, key in ipairs(KEY.tasks) do
+  local token = ARG.tokens[i]
+  local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier')
+  if not task.state then
+    replies[i] = 1
+  elseif task.state == 'running' and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
+    lengthen_lease(key, task, ARG.leaseMs)
+    redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms))
+    redis.call('HDEL', key, 'idle', 'released')
+    record_heartbeat(key, ARG.leaseMs)
+    replies[i] = (task.history or task.earlier) and 2 or 1
+  else
+    -- The execution skips this task, so its eventual success must not mark the task as done.
+    mark_not_done(key, task, token.fence)
+    replies[i] = 0
+  end
+end
+return replies

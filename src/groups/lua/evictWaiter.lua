@@ -1,5 +1,0 @@
--- Tells a holder to give up its n8n slot. It learns of this at its next renewal.
---
--- Reply: none
--- include groups/waiterEntries
-if redis.call('HGET', KEY.waiters, 'holder ' .. ARG.id) then write_entry('evicted', ARG.id, 'true') end

@@ -1,0 +1,59 @@
+import { counted, figure } from '../../base/core/format';
+import type { UsageReport } from '../../base/domain/usage';
+import { isPriceListOld, oldPriceListWarning } from '../prices/priceListAge';
+
+const dollarFormat = new Intl.NumberFormat('en', {
+  style: 'currency',
+  currency: 'USD',
+  maximumFractionDigits: 2,
+  minimumSignificantDigits: 2,
+  maximumSignificantDigits: 2,
+  roundingPriority: 'morePrecision',
+});
+
+/** Formats dollars to the cent, or to two significant digits for small amounts: $12.30, $0.0021. */
+export const formatDollars = (amount: number): string => dollarFormat.format(amount);
+
+/**
+ * Formats a cost as "$0.42", "about $0.42" (an estimate), "at least $0.42" (some requests are unpriced or unmetered) or
+ * "unknown".
+ */
+export function formatCost(
+  usage: Pick<UsageReport, 'cost_usd' | 'unpriced_calls' | 'is_estimated' | 'unmetered_nodes'>,
+): string {
+  const { cost_usd: cost, unpriced_calls: unpriced, is_estimated: isEstimated } = usage;
+  if (cost === null) return 'unknown';
+  const sign = unpriced || usage.unmetered_nodes ? 'at least ' : isEstimated ? 'about ' : '';
+  return sign + formatDollars(cost);
+}
+
+export const formatNames = (names: readonly string[]): string =>
+  names.map((name) => JSON.stringify(name)).join(', ');
+
+/**
+ * Formats usage on one line, such as "cost $0.42, 3 requests, 9,120 input tokens (4,096 cached), 310 output tokens,
+ * price list dated 2026-10-15".
+ */
+export function formatUsage(usage: UsageReport): string {
+  const { calls, input_tokens: input, cached_tokens: cached, output_tokens: output } = usage;
+  const { unpriced_calls: unpriced } = usage;
+  return [
+    `cost ${formatCost(usage)}`,
+    `${counted(calls, 'request')}${unpriced ? ` (${figure(unpriced)} without a known price)` : ''}`,
+    `${figure(input)} input tokens${cached > 0 ? ` (${figure(cached)} cached)` : ''}`,
+    `${figure(output)} output tokens`,
+    ...(usage.price_list_date ? [`price list dated ${usage.price_list_date}`] : []),
+    ...(usage.unmetered_nodes ? [`not metered: ${formatNames(usage.unmetered_nodes)}`] : []),
+  ].join(', ');
+}
+
+/**
+ * Returns a warning line if the cost was calculated from an outdated price list, and an empty array otherwise.
+ *
+ * @param day the date on which the list's age is measured, today by default. For a past period, pass its last day
+ */
+export function priceListWarning(usage: UsageReport | undefined, day?: string): string[] {
+  const date = usage?.price_list_date;
+  const at = day === undefined ? undefined : Date.parse(day);
+  return date !== undefined && isPriceListOld(date, at) ? [oldPriceListWarning(date)] : [];
+}

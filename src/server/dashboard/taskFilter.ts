@@ -1,0 +1,33 @@
+import type { RegisteredQueue } from '../../engine/queues/queues';
+import type { TaskFilter } from '../../engine/tasks/lists/listTasks';
+import type { Dashboard } from './dashboard';
+import { type Fields, oneOf } from './forms';
+
+/** The filters of a task list. The field names match the URL's query parameters. */
+export interface ListParams extends Pick<TaskFilter, 'text' | 'tenant' | 'error' | 'order'> {
+  readonly queue?: string | undefined;
+}
+
+export const listParamsOf = ({ queue, text, tenant, error, order }: Fields): ListParams => ({
+  queue: queue || undefined,
+  text: text?.trim() || undefined,
+  tenant: tenant?.trim() || undefined,
+  error: error || undefined,
+  order: order ? oneOf('order', order, ['asc', 'desc'] as const) : undefined,
+});
+
+export const queuesFor = async (
+  dashboard: Dashboard,
+  { queue }: ListParams,
+): Promise<RegisteredQueue[]> =>
+  queue === undefined ? await dashboard.queues() : [await dashboard.queue(queue)];
+
+export const idsOf = (queues: readonly RegisteredQueue[]): string[] =>
+  queues.map(({ queueId }) => queueId);
+
+/**
+ * Returns the value of a task row's checkbox. It is URL-encoded, because browsers normalise line breaks in form values,
+ * which would alter the key.
+ */
+export const checkboxValue = (queue: string, key: string): string =>
+  new URLSearchParams({ queue, key }).toString();
