@@ -1,11 +1,9 @@
-const { execFile } = require('node:child_process');
+const { spawn } = require('node:child_process');
+const { once } = require('node:events');
 const { chmod, cp, rm, writeFile } = require('node:fs/promises');
-const { Transform } = require('node:stream');
 const { finished } = require('node:stream/promises');
-const { promisify } = require('node:util');
-const { dest, src } = require('gulp');
+const { dest, series, src } = require('gulp');
 const tsx = require('tsx/cjs/api');
-const ts = require('typescript');
 
 /**
  * Static files that are copied to dist: icons, codex files (a node's category in n8n's node panel), output schemas (the
@@ -33,54 +31,26 @@ const copyOutputSchemas = async () => {
   }
 };
 
-/** Minifiers by file extension. They strip JSON indentation and Lua comments, except for `-- include` directives. */
-const COMPACT = {
-  '.lua': (text) => text.replace(/^[ \t]*--(?! include ).*$/gm, ''),
-  '.json': (text) => JSON.stringify(JSON.parse(text)),
-};
-
-/**
- * Replaces the compiler's four-space indentation, which is a seventh of the package size, with tabs. Template literals
- * are left unchanged.
- */
-function indentWithTabs(text) {
-  const literals = [];
-  const visit = (node) => {
-    if (ts.isTemplateLiteralToken(node)) literals.push([node.getStart(file), node.end]);
-    ts.forEachChild(node, visit);
-  };
-  const file = ts.createSourceFile('compiled.js', text, ts.ScriptTarget.Latest);
-  visit(file);
-  return text.replace(/^(?: {4})+/gm, (spaces, at) =>
-    literals.some(([start, end]) => start < at && at < end)
-      ? spaces
-      : '\t'.repeat(spaces.length / 4),
-  );
-}
-
-const compact = (changes) =>
-  new Transform({
-    objectMode: true,
-    transform(file, _encoding, done) {
-      const change = changes[file.extname];
-      if (change) file.contents = Buffer.from(change(file.contents.toString()));
-      done(null, file);
-    },
-  });
-
 // `encoding: false` copies raw bytes. Decoding as text would corrupt PNG files.
 const assets = async () => {
   const files = src(ASSETS, { base: '.', encoding: false });
-  await finished(files.pipe(compact(COMPACT)).pipe(dest('dist')).resume());
+  await finished(files.pipe(dest('dist')).resume());
   await copyOutputSchemas();
   const { findManualUrl, MANUAL_URL_FILE } = await import('./scripts/setup/manualUrl.mjs');
   await writeFile(MANUAL_URL_FILE, findManualUrl(__dirname));
 };
 
-const indent = () => {
-  const files = src('dist/**/*.js').pipe(compact({ '.js': indentWithTabs }));
-  return finished(files.pipe(dest('dist')).resume());
-};
+/** Runs a dependency's program with this Node, without a shell or npx. */
+async function runTool(program, ...args) {
+  const options = { cwd: __dirname, stdio: 'inherit' };
+  const [code] = await once(
+    spawn(process.execPath, [require.resolve(program), ...args], options),
+    'exit',
+  );
+  if (code !== 0) throw new Error(`${program} failed`);
+}
+
+const compile = () => runTool('typescript/bin/tsc', '-p', 'tsconfig.build.json');
 
 /** Deletes dist, so that stale files from an earlier build are neither packaged nor loaded. */
 const clean = () => rm('dist', { recursive: true, force: true });
@@ -90,8 +60,7 @@ const clean = () => rm('dist', { recursive: true, force: true });
  * The metadata lets n8n load a node's code lazily, on first use.
  */
 const descriptions = async () => {
-  const generator = require.resolve('n8n-core/bin/generate-metadata');
-  await promisify(execFile)(process.execPath, [generator], { cwd: __dirname });
+  await runTool('n8n-core/bin/generate-metadata');
   // The generator also writes method lists, which are only used to validate n8n's built-in packages.
   await rm('dist/methods', { recursive: true });
 };
@@ -99,4 +68,4 @@ const descriptions = async () => {
 /** Makes the CLI executable in a checkout. For an installed package, npm sets this mode itself. */
 const program = () => chmod('dist/src/cli/main.js', 0o755);
 
-module.exports = { assets, clean, descriptions, indent, program };
+module.exports = { assets, build: series(clean, compile, assets, descriptions, program), clean };

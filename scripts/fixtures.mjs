@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'; // prettier-ignore
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildPackage } from './setup/build.mjs';
 import { dependencies } from './setup/dependencies.mjs';
 import { repository } from './setup/places.mjs';
 import { npm } from './setup/run.mjs';
@@ -26,7 +25,9 @@ async function packRelease(commit, version) {
     const manifest = join(folder, 'package.json');
     const release = JSON.parse(readFileSync(manifest, 'utf8'));
     release.version = version ?? release.version;
-    await step(`Building version ${release.version}`, () => buildPackage(folder));
+    // Each commit has its own build steps.
+    const build = () => npm(['run', 'build'], { cwd: folder });
+    await step(`Building version ${release.version}`, build);
     release.files.push('examples/*.json');
     writeFileSync(manifest, JSON.stringify(release, null, 2));
     await npm(['pack'], { cwd: folder });

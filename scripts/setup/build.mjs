@@ -3,18 +3,11 @@ import { join } from 'node:path';
 import { findManualUrl, MANUAL_URL_FILE, readIfPresent } from './manualUrl.mjs';
 import { run } from './run.mjs';
 
-/**
- * Returns the steps of `npm run build` as argument lists for Node. They run without a shell. They also avoid npx,
- * because npx may access the network.
- */
-export const buildCommands = (repository) => {
-  const tool = (path) => join(repository, 'node_modules', path);
-  return [
-    [tool('gulp/bin/gulp.js'), 'clean'],
-    [tool('typescript/bin/tsc'), '-p', 'tsconfig.build.json'],
-    [tool('gulp/bin/gulp.js'), '--series', 'indent', 'assets', 'descriptions', 'program'],
-  ];
-};
+/** `npm run build` as arguments for Node. It runs without a shell, and without npx, which may access the network. */
+export const buildCommand = (repository) => [
+  join(repository, 'node_modules/gulp/bin/gulp.js'),
+  'build',
+];
 
 /** Files and folders that a build reads. */
 const SOURCES = [
@@ -46,7 +39,5 @@ export function isBuilt(repository) {
 /** Builds the package if any source has changed. Tool output is shown only if a step fails. */
 export async function buildPackage(repository) {
   if (isBuilt(repository)) return;
-  for (const command of buildCommands(repository)) {
-    await run(process.execPath, command, { cwd: repository });
-  }
+  await run(process.execPath, buildCommand(repository), { cwd: repository });
 }

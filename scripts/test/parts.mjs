@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { buildCommands } from '../setup/build.mjs';
+import { buildCommand } from '../setup/build.mjs';
 import { runJest } from '../setup/jest.mjs';
 import { repository } from '../setup/places.mjs';
 import { prepare } from '../setup/prepare.mjs';
@@ -42,7 +42,7 @@ const CHECKS = {
     [NODE, tool('eslint/bin/eslint.js'), '.'],
   ),
   format: inTurn([tool('prettier/bin/prettier.cjs'), '--check', '--cache', '.']),
-  build: inTurn(...buildCommands(repository)),
+  build: inTurn(buildCommand(repository)),
 };
 const check = (name, env) => ({
   name,
