@@ -5,7 +5,8 @@ import { findSlowInput } from './slowInput.mjs';
 /**
  * ESLint rule that rejects regular expressions with super-linear running time. It complements eslint-plugin-regexp,
  * which skips patterns built at run time and detects only repetitions of a single character: that plugin accepts
- * `/a.*b/`, which takes quadratic time on "aaa…".
+ * `/a.*b/`, which takes quadratic time on "aaa…". The libraries recheck 4.5 (eslint-plugin-redos) and redos-detector 6.1
+ * cannot replace it: both accept `/a(?!.*z)/` and `/a(?:.*z)?/g`, and reject `/begin.{0,255}end/`.
  */
 export const linearRegExp = {
   meta: {
