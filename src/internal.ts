@@ -15,19 +15,16 @@ export {
 } from './base/core/errors';
 export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './base/core/fields';
 export { figure } from './base/core/format';
-export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './base/core/json';
+export { isObject, type Json, jsonIn, type JsonObject } from './base/core/json';
 export { getOrInsert, memoize, perObject } from './base/core/maps';
 export { mask } from './base/core/mask';
-export {
-  REPORT_WAIT_MS,
-  retryWhileUnavailable,
-  sleep,
-  withTimeout,
-} from './base/core/retryWhileUnavailable';
+export { REPORT_WAIT_MS, retryWhileUnavailable } from './base/core/retryWhileUnavailable';
+export { sha256 } from './base/core/sha256';
 export { watchForShutdown } from './base/core/shutdown';
 export { Sweeper } from './base/core/sweeper';
 export { shorten, truncate } from './base/core/text';
 export { currentTime } from './base/core/time';
+export { sleep, withTimeout } from './base/core/timers';
 export { readSettings } from './base/core/validation';
 export { readTime } from './base/core/values/dates';
 export {

@@ -1,5 +1,5 @@
+import { sleep } from '../../src/base/core/timers';
 import { beginCall, rateLimiterFor } from '../../src/llm/rateLimiter/waitForCapacity';
-import { sleep } from '../../src/base/core/retryWhileUnavailable';
 import type { RedisSettings } from '../../src/base/domain/settings';
 import { serve } from '../../test/support/process/forked';
 

@@ -1,5 +1,5 @@
+import { sleep } from '../../src/base/core/timers';
 import { Consumer } from '../../src/engine/consumer/consumer';
-import { sleep } from '../../src/base/core/retryWhileUnavailable';
 import {
   consumerSchema,
   type BrokerSettings,

@@ -1,4 +1,4 @@
-import { sleep } from '../../src/base/core/retryWhileUnavailable';
+import { sleep } from '../../src/base/core/timers';
 import {
   type Counted,
   countedTokens,

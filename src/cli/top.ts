@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 
 import { counted, duration } from '../base/core/format';
-import { sleep } from '../base/core/retryWhileUnavailable';
+import { sleep } from '../base/core/timers';
 import { durationIn, numberIn } from '../base/core/values/numbers';
 import { formatUsage, priceListWarning } from '../llm/costReports/format';
 import { datedTextOf } from '../operations/monitoring/problems/catalog';

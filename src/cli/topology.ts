@@ -2,6 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { canonicalize } from 'json-canonicalize';
 
 import { ValidationError } from '../base/core/errors';
+import { sha256 } from '../base/core/sha256';
 import type { Delays } from '../base/domain/names';
 import {
   consumerSchema,
@@ -10,7 +11,6 @@ import {
   type TopologySettings,
 } from '../base/domain/settings';
 import { readSettings } from '../base/core/validation';
-import { sha256 } from '../base/core/json';
 import { lanePlan, plan } from '../base/rabbitmq/topology';
 import { withRedis } from '../base/redis/client';
 import { currentQueues, registeredQueues } from '../engine/queues/queues';

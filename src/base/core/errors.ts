@@ -68,6 +68,11 @@ export class UnavailableError extends ServerError<
   override readonly name = 'UnavailableError';
 }
 
+/** Thrown when a wait is interrupted because its consumer or channel is closing. */
+export class ClosedError extends Error {
+  override readonly name = 'ClosedError';
+}
+
 /** Whether the error proves that the message never reached the server, and that the next message would fail too. */
 export function wasNotSent(error: unknown): error is UnavailableError {
   return (

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
 
-import { isAgentSwarmError } from './errors';
-import { ClosedError, closeWithTimeout } from './retryWhileUnavailable';
+import { ClosedError, isAgentSwarmError } from './errors';
 import { Sweeper } from './sweeper';
+import { closeWithTimeout } from './timers';
 
 /** What a job can ask of its owner. */
 export interface JobContext {

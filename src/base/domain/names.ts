@@ -1,4 +1,4 @@
-import { sha256 } from '../core/json';
+import { sha256 } from '../core/sha256';
 
 /**
  * Version of the messages and keys that this package writes. It reads this version and the one before. A header or key

@@ -2,7 +2,8 @@ import { canonicalize } from 'json-canonicalize';
 import { z } from 'zod/v4';
 
 import { findProblem, MAX_LEVELS, PROTO } from '../core/depth';
-import { type Json, type JsonObject, isObject, sha256 } from '../core/json';
+import { type Json, type JsonObject, isObject } from '../core/json';
+import { sha256 } from '../core/sha256';
 import { describeIssue } from '../core/validation';
 import { cleanText, isBlank, textIn } from '../core/values/text';
 import { asNumber } from '../core/values/numbers';

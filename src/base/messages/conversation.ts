@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import { sha256 } from '../core/json';
+import { sha256 } from '../core/sha256';
 import type { Delivery, Headers } from '../domain/message';
 import { HEADER, readDelayQueue } from '../domain/names';
 import { MAX_KEY, type Reference } from '../domain/reference';

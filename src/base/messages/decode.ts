@@ -1,4 +1,5 @@
 import { stringIn } from '../core/fields';
+import { sha256 } from '../core/sha256';
 import { lowest } from '../core/values/numbers';
 import { parseMembership } from '../domain/groups';
 import { HEADER, isOwnHeader, MAX_BODY_BYTES, travels } from '../domain/names';
@@ -18,7 +19,7 @@ import {
   withCleanNames,
 } from '../domain/reference';
 import { firstProblem } from '../core/validation';
-import { isObject, type JsonObject, sha256 } from '../core/json';
+import { isObject, type JsonObject } from '../core/json';
 import { secondsToMs } from '../core/values/dates';
 import { orderIn } from './sendOrder';
 

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { isDeep, STACK_LEVELS } from '../core/depth';
+import { sha256 } from '../core/sha256';
 import {
   type ClosedBy,
   type GroupCounts,
@@ -18,7 +19,7 @@ import { claimsWithin, ENDED, grantsHeader, withGrants } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
 import { fingerprint, type Hop, type Reference } from '../domain/reference';
-import { type JsonObject, sha256 } from '../core/json';
+import type { JsonObject } from '../core/json';
 import { nextOrder } from './sendOrder';
 
 /*

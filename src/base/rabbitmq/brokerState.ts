@@ -1,6 +1,6 @@
 import type { Channel, ChannelModel } from 'amqplib';
 
-import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout } from '../core/timers';
 import type { BrokerSettings } from '../domain/settings';
 import { type BrokerConnection, type BrokerIdentity, openChannel } from './connection';
 import { brokerCause } from './errors';

@@ -8,8 +8,8 @@ import {
 } from 'amqplib';
 
 import { CredentialRefresher } from '../core/credentialRefresher';
-import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
-import { ClosedError, closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
+import { type AgentSwarmError, ClosedError, RejectedError, UnavailableError } from '../core/errors';
+import { closeWithTimeout, withTimeout } from '../core/timers';
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { brokerCause, lossCause } from './errors';
 import { keepHandshakeReplies } from './handshake';

@@ -3,9 +3,9 @@ import type { Channel, ChannelModel, ConsumeMessage, Message } from 'amqplib';
 import { Alarm } from '../core/alarm';
 import { messageOf } from '../core/errors';
 import { stringIn } from '../core/fields';
+import { sha256 } from '../core/sha256';
+import { closeWithTimeout, sleep } from '../core/timers';
 import { type Ack, type Delivery, MAX_TEXT, wasReturned } from '../domain/message';
-import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
-import { sha256 } from '../core/json';
 import { Acks, type Held } from './acks';
 
 export interface ConsumerChannelOptions {

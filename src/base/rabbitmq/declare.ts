@@ -1,7 +1,7 @@
 import type { Channel, ChannelModel } from 'amqplib';
 
 import { messageOf, RejectedError } from '../core/errors';
-import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout } from '../core/timers';
 import type { BrokerSettings, TopologySettings } from '../domain/settings';
 import { openChannel } from './connection';
 import { brokerCause } from './errors';

@@ -1,3 +1,4 @@
+import { sha256 } from '../core/sha256';
 import {
   type DelayKind,
   delayQueueName,
@@ -7,7 +8,6 @@ import {
   UNDELIVERABLE,
 } from '../domain/names';
 import { URGENT } from '../domain/message';
-import { sha256 } from '../core/json';
 import type { Declaration } from './declare';
 
 /**

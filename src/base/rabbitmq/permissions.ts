@@ -1,4 +1,4 @@
-import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout } from '../core/timers';
 import { type Model, openChannel } from './connection';
 
 /* AMQP cannot query permissions, so these functions test them with operations that have no side effects. */

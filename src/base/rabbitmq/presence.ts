@@ -1,7 +1,7 @@
 import type { Channel } from 'amqplib';
 
 import { getOrInsert } from '../core/maps';
-import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout, withTimeout } from '../core/timers';
 import { type BrokerConnection, type Model, openChannel } from './connection';
 import { check, type Declaration } from './declare';
 

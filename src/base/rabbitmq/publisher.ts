@@ -8,12 +8,12 @@ import {
 
 import { type AgentSwarmError, messageOf, RejectedError, UnavailableError } from '../core/errors';
 import { getOrInsert } from '../core/maps';
+import { sha256 } from '../core/sha256';
+import { closeWithTimeout, withTimeout } from '../core/timers';
 import type { Outgoing, Publisher } from '../domain/message';
 import { laneOf } from '../domain/names';
-import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
-import { sha256 } from '../core/json';
 import { inProducerSpan } from '../telemetry/producerSpan';
 import { BrokerConnection, openChannel } from './connection';
 import type { CheckingPublisher } from './bulkPublishing';

@@ -1,6 +1,6 @@
 import type { Channel, GetMessage } from 'amqplib';
 
-import { closeWithTimeout } from '../core/retryWhileUnavailable';
+import { closeWithTimeout } from '../core/timers';
 import { DELIVERY_EXCHANGE, HEADER, RETURN_EXCHANGE, UNDELIVERABLE } from '../domain/names';
 import type { TopologySettings } from '../domain/settings';
 import type { Model } from './connection';

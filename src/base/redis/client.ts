@@ -3,12 +3,12 @@ import { setImmediate } from 'node:timers/promises';
 import { Cluster, Redis } from 'ioredis';
 
 import { CredentialRefresher } from '../core/credentialRefresher';
-import type { AgentSwarmError } from '../core/errors';
+import { type AgentSwarmError, ClosedError } from '../core/errors';
 import { memoize, perObject } from '../core/maps';
-import { ClosedError, sleep, withTimeout } from '../core/retryWhileUnavailable';
+import { sha256 } from '../core/sha256';
+import { sleep, withTimeout } from '../core/timers';
 import type { RedisSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
-import { sha256 } from '../core/json';
 import {
   RESPONSE_TIMEOUT_MS,
   ConnectionState,

@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import { Cluster, Redis, type RedisOptions } from 'ioredis';
 
-import { sleep } from '../core/retryWhileUnavailable';
+import { sleep } from '../core/timers';
 import { type RedisSettings, tlsOptions } from '../domain/settings';
 import { type Target, type Endpoint, hasNoReason } from './errors';
 

@@ -1,5 +1,5 @@
 import type { Job, JobContext } from '../core/jobs';
-import { withAbortAfter } from '../core/retryWhileUnavailable';
+import { withAbortAfter } from '../core/timers';
 import type { RedisClient } from './client';
 import { luaScript } from './script';
 import { lua } from './scriptTypes';

@@ -1,6 +1,6 @@
+import { sha256 } from '../core/sha256';
 import { WIRE_VERSION } from '../domain/names';
 import { HOUR_MS, currentTime } from '../core/time';
-import { sha256 } from '../core/json';
 
 /**
  * The names of all Redis keys and channels: `<prefix>:<version>:{<hash tag>}:<name>`. Redis Cluster keeps keys with the

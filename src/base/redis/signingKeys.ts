@@ -1,8 +1,9 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 
+import { ClosedError } from '../core/errors';
 import { perObject } from '../core/maps';
+import { sleep } from '../core/timers';
 import type { Delivery, Outgoing } from '../domain/message';
-import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import {
   isSignedText,
   signedMessage,

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { isoTime } from '../../base/core/time';
 import { resultOf } from '../../base/domain/outcome';
 import type { ResultReport } from '../../base/domain/result';

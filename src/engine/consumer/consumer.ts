@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 
-import { type AgentSwarmError, formatError, UnavailableError } from '../../base/core/errors';
+import {
+  type AgentSwarmError,
+  ClosedError,
+  formatError,
+  UnavailableError,
+} from '../../base/core/errors';
+import { closeWithTimeout, sleep, withTimeout } from '../../base/core/timers';
 import type { Delays } from '../../base/domain/names';
 import { DEFAULT_SPILL_LANES } from '../../base/domain/settings';
-import {
-  ClosedError,
-  closeWithTimeout,
-  retryWhileUnavailable,
-  sleep,
-  withTimeout,
-} from '../../base/core/retryWhileUnavailable';
+import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import type { Share } from '../../base/core/sharedPool';
 import { Semaphore } from '../../base/core/semaphore';
 import { drainTime, processEndsIn } from '../../base/core/shutdown';

@@ -1,10 +1,10 @@
 import { z } from 'zod/v4';
 
-import { UnavailableError } from '../../base/core/errors';
+import { ClosedError, UnavailableError } from '../../base/core/errors';
+import { sleep } from '../../base/core/timers';
 import { errorLineOf } from '../../base/failures/errorPattern';
 import type { CauseCount } from '../../base/failures/classify';
 import type { Delivery } from '../../base/domain/message';
-import { ClosedError, sleep } from '../../base/core/retryWhileUnavailable';
 import { readSettings } from '../../base/core/validation';
 import { conversationOfRun } from '../../base/messages/conversation';
 import { currentTime } from '../../base/core/time';

@@ -1,5 +1,6 @@
 import { z } from 'zod/v4';
 
+import { sha256 } from '../../base/core/sha256';
 import { parseBody, quoteLongIds, readText, rewriteBody } from '../../base/messages/body';
 import { maskCallbackHeader, maskCallbackUrls } from '../../base/messages/callbackUrls';
 import { decode, readNames } from '../../base/messages/decode';
@@ -8,7 +9,7 @@ import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../../base/domain/nam
 import { type BrokerSettings, messageSchema } from '../../base/domain/settings';
 import { MAX_KEY, normalize } from '../../base/domain/reference';
 import { isDeep } from '../../base/core/depth';
-import { isObject, type Json, type JsonObject, sha256 } from '../../base/core/json';
+import { isObject, type Json, type JsonObject } from '../../base/core/json';
 import { errorPatternOf } from '../../base/failures/errorPattern';
 import type { WithRedis } from '../../base/redis/client';
 

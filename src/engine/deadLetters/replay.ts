@@ -8,8 +8,8 @@ import {
   RejectedError,
   ValidationError,
 } from '../../base/core/errors';
+import { sleep } from '../../base/core/timers';
 import { HEADER } from '../../base/domain/names';
-import { sleep } from '../../base/core/retryWhileUnavailable';
 import { amqpName, payloadSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
 import { currentTime } from '../../base/core/time';

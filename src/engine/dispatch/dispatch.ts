@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 
+import { sha256 } from '../../base/core/sha256';
 import { readCallbackUrl, recipientOf } from '../callbacks/urls';
 import { ValidationError } from '../../base/core/errors';
 import { type DispatchOptions, dispatchSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
-import { sha256 } from '../../base/core/json';
 import { currentTime } from '../../base/core/time';
 import { Semaphore } from '../../base/core/semaphore';
 import { claimsNamed } from '../../base/messages/claims';

@@ -1,4 +1,4 @@
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { DAY_MS } from '../../base/core/time';
 import { MAX_DELAY_MS } from '../../base/domain/settings';
 import type { RedisClient } from '../../base/redis/client';

@@ -3,6 +3,7 @@ import { z } from 'zod/v4';
 
 import { isStackOverflow, tooDeep } from '../../base/core/depth';
 import { messageOf, ValidationError } from '../../base/core/errors';
+import { sha256 } from '../../base/core/sha256';
 import { MAX_TEXT, TRACEPARENT } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../../base/domain/settings';
@@ -14,7 +15,7 @@ import {
   isTooEarly,
   type Reference,
 } from '../../base/domain/reference';
-import { isObject, type JsonObject, sha256 } from '../../base/core/json';
+import { isObject, type JsonObject } from '../../base/core/json';
 import { cleanText } from '../../base/core/values/text';
 import { truncate } from '../../base/core/text';
 import { looksLikeClaim } from '../../base/messages/claims';

@@ -1,9 +1,6 @@
 import { Alarm } from '../../base/core/alarm';
-import {
-  ClosedError,
-  REPORT_WAIT_MS,
-  retryWhileUnavailable,
-} from '../../base/core/retryWhileUnavailable';
+import { ClosedError } from '../../base/core/errors';
+import { REPORT_WAIT_MS, retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import type { RedisClient, WithRedis } from '../../base/redis/client';
 import { groupRecord, readGroupRecord } from '../../base/redis/groupRecord';
 import { closeGroupScript } from './joins';

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { messageFieldError } from '../../base/core/depth';
 import { RejectedError, ValidationError } from '../../base/core/errors';
+import { sha256 } from '../../base/core/sha256';
 import { startLineage } from '../../llm/spending/swarmLedger';
 import {
   type GroupMembership,
@@ -16,7 +17,7 @@ import { readSettings } from '../../base/core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
 import { messageFor, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../../base/messages/encode';
-import { type JsonObject, sha256 } from '../../base/core/json';
+import type { JsonObject } from '../../base/core/json';
 import { isBlank, textIn } from '../../base/core/values/text';
 import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
 import type { WithRedis } from '../../base/redis/client';

@@ -1,9 +1,10 @@
 import { RejectedError, ValidationError } from '../../base/core/errors';
+import { sha256 } from '../../base/core/sha256';
 import { dispatchSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
 import type { Hop } from '../../base/domain/reference';
 import type { TaskName } from '../../base/domain/task';
-import { type JsonObject, sha256 } from '../../base/core/json';
+import type { JsonObject } from '../../base/core/json';
 import { truncate } from '../../base/core/text';
 import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';

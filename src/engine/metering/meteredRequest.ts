@@ -1,4 +1,5 @@
-import { ClosedError, sleep, withTimeout } from '../../base/core/retryWhileUnavailable';
+import { ClosedError } from '../../base/core/errors';
+import { sleep, withTimeout } from '../../base/core/timers';
 import { errorTypeOf, type RunError } from '../../base/domain/outcome';
 import type { RateLimitLimits } from '../../base/domain/rateLimits';
 import type { ProviderLimits } from '../../base/domain/reportedLimits';

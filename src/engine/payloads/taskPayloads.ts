@@ -1,8 +1,8 @@
 import { checkData } from '../../base/jsonSchema/dataSchema';
-import { RejectedError, ValidationError } from '../../base/core/errors';
+import { ClosedError, RejectedError, ValidationError } from '../../base/core/errors';
 import type { Delivery } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
-import { ClosedError, retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
+import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { type ConsumerSettings, maxLife } from '../../base/domain/settings';
 import type { Json } from '../../base/core/json';
 import type { Reference } from '../../base/domain/reference';

@@ -1,5 +1,5 @@
 import { ValidationError } from '../../base/core/errors';
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { currentTime, DAY_MS } from '../../base/core/time';
 import { readSettings } from '../../base/core/validation';
 import { isBlank, textIn } from '../../base/core/values/text';

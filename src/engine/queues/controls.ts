@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 
 import { shellCommand } from '../../base/core/commands';
-import { sleep } from '../../base/core/retryWhileUnavailable';
 import { truncate } from '../../base/core/text';
+import { sleep } from '../../base/core/timers';
 import type { RedisClient } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';

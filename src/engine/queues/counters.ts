@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 
+import { ClosedError } from '../../base/core/errors';
 import type { Job } from '../../base/core/jobs';
 import { mask } from '../../base/core/mask';
 import { HEADER } from '../../base/domain/names';
-import { ClosedError } from '../../base/core/retryWhileUnavailable';
 import { currentTime } from '../../base/core/time';
 import { truncate } from '../../base/core/text';
 import {

@@ -1,5 +1,5 @@
 import type { Job } from '../../base/core/jobs';
-import { withTimeout } from '../../base/core/retryWhileUnavailable';
+import { withTimeout } from '../../base/core/timers';
 import type { WorkflowName } from '../../base/domain/task';
 import type { RedisClient, WithRedis } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';

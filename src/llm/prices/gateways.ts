@@ -1,4 +1,4 @@
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { currentTime, DAY_MS, HOUR_MS } from '../../base/core/time';
 import type { RedisClient, WithRedis } from '../../base/redis/client';
 import type { CallUsage } from '../providers/llmRequest';

@@ -1,6 +1,6 @@
 import { UnavailableError } from '../../base/core/errors';
-import { withTimeout } from '../../base/core/retryWhileUnavailable';
 import { currentTime, HOUR_MS } from '../../base/core/time';
+import { withTimeout } from '../../base/core/timers';
 import { DOLLAR } from '../../base/domain/usage';
 import type { WithRedis } from '../../base/redis/client';
 import type { CallUsage, ModelRequest } from '../providers/llmRequest';

@@ -1,4 +1,4 @@
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { currentTime } from '../../base/core/time';
 import type { RedisClient } from '../../base/redis/client';
 import {

@@ -1,8 +1,8 @@
-import { sha256 } from '../../base/core/json';
 import {
   retryWhileUnavailable,
   type RetryWhileUnavailableOptions,
 } from '../../base/core/retryWhileUnavailable';
+import { sha256 } from '../../base/core/sha256';
 import { urlIn } from '../../base/core/values/urls';
 import type { RedisSettings } from '../../base/domain/settings';
 import { poolNameOf, type RedisClient, withRedis } from '../../base/redis/client';

@@ -1,9 +1,9 @@
 import { z } from 'zod/v4';
 
 import { ValidationError } from '../../base/core/errors';
+import { sha256 } from '../../base/core/sha256';
 import { type Amount, type Ask, rateLimitNameSchema } from '../../base/domain/rateLimits';
 import { decodeToken, encodeToken } from '../../base/messages/signature';
-import { sha256 } from '../../base/core/json';
 import type { Lease } from '../../base/domain/task';
 
 const count = z.number().int().nonnegative();

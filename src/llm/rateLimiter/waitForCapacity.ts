@@ -1,6 +1,8 @@
 import { randomUUID } from 'node:crypto';
 
+import { ClosedError } from '../../base/core/errors';
 import { getOrInsert, perObject } from '../../base/core/maps';
+import { sleep } from '../../base/core/timers';
 import type { LimitsOwner } from './limitOwners';
 import {
   type Ask,
@@ -10,7 +12,7 @@ import {
   type ReserveResult,
   type UsageOptions,
 } from '../../base/domain/rateLimits';
-import { ClosedError, retryWhileUnavailable, sleep } from '../../base/core/retryWhileUnavailable';
+import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { readSettings } from '../../base/core/validation';
 import type { RedisSettings } from '../../base/domain/settings';
 import { poolNameOf, withRedis } from '../../base/redis/client';

@@ -1,4 +1,5 @@
-import { isObject, type Json, sha256 } from '../../base/core/json';
+import { isObject, type Json } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { type PromptMessage, textOfContent } from '../providers/promptMessages';
 
 /*

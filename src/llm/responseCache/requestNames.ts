@@ -1,5 +1,5 @@
-import { sha256 } from '../../base/core/json';
 import { setNewest } from '../../base/core/maps';
+import { sha256 } from '../../base/core/sha256';
 import type { LiveToken } from '../../base/domain/task';
 import type { PromptMessage } from '../providers/promptMessages';
 import { AttemptValues, type CurrentAttempt } from './attemptValues';

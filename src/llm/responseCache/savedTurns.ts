@@ -1,4 +1,4 @@
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import type { LiveToken } from '../../base/domain/task';
 import { type WithRedis, withRedisIfFast } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';

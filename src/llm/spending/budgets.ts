@@ -1,7 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 
-import { ClosedError, retryWhileUnavailable, sleep } from '../../base/core/retryWhileUnavailable';
+import { ClosedError } from '../../base/core/errors';
+import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
+import { sleep } from '../../base/core/timers';
 import type { TaskName } from '../../base/domain/task';
 import type { RedisClient, WithRedis } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';

@@ -1,4 +1,4 @@
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import { DAY_MS, HOUR_MS } from '../../base/core/time';
 import { lowest } from '../../base/core/values/numbers';
 import {

@@ -1,6 +1,6 @@
 import { chunksOf } from '../../base/core/chunks';
-import { sleep } from '../../base/core/retryWhileUnavailable';
 import { currentTime } from '../../base/core/time';
+import { sleep } from '../../base/core/timers';
 import type { TaskQuery } from '../../base/domain/task';
 import type { RedisClient } from '../../base/redis/client';
 import { signerOf } from '../../base/redis/signingKeys';

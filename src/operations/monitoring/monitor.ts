@@ -1,6 +1,6 @@
+import { closeWithTimeout, sleep } from '../../base/core/timers';
 import type { MonitorEvent, MonitorSettings } from './settings';
 import { formatError } from '../../base/core/errors';
-import { closeWithTimeout, sleep } from '../../base/core/retryWhileUnavailable';
 import { maintainHistory } from '../../llm/spending/history';
 import { bookAbandonedRequests } from '../../llm/spending/inFlight';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';

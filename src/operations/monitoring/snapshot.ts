@@ -1,8 +1,8 @@
 import { isAgentSwarmError, UnavailableError, formatError } from '../../base/core/errors';
 import { counted, sum } from '../../base/core/format';
+import { withTimeout } from '../../base/core/timers';
 import type { LaneShortage } from '../../base/domain/events';
 import type { RateLimitLimits, RateLimitState } from '../../base/domain/rateLimits';
-import { withTimeout } from '../../base/core/retryWhileUnavailable';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import type { WorkflowName } from '../../base/domain/task';
 import {

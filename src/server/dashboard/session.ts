@@ -5,8 +5,8 @@ import { getConnInfo } from '@hono/node-server/conninfo';
 import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
-import { sha256 } from '../../base/core/json';
 import { setNewest } from '../../base/core/maps';
+import { sha256 } from '../../base/core/sha256';
 import { truncate } from '../../base/core/text';
 import { familyOf, readProxies, type SignIn } from './proxies';
 

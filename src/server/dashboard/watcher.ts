@@ -1,5 +1,5 @@
 import { UnavailableError } from '../../base/core/errors';
-import { sleep } from '../../base/core/retryWhileUnavailable';
+import { sleep } from '../../base/core/timers';
 import { type Problem, ProblemFinder } from '../../operations/monitoring/problems/finder';
 import type { Observation } from './observation';
 

@@ -1,5 +1,5 @@
 import { ValidationError } from '../../base/core/errors';
-import { sha256 } from '../../base/core/json';
+import { sha256 } from '../../base/core/sha256';
 import type { IntakeSettings } from './intakeSettings';
 import { keyPrefix } from './intakeTask';
 import { CREATE_KEY, KeyFile, MIN_KEY_LENGTH } from './keyFile';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../../base/core/errors';
-import { sleep } from '../../base/core/retryWhileUnavailable';
+import { sleep } from '../../base/core/timers';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { decodeToken, encodeToken } from '../../base/messages/signature';
 import type { Json } from '../../base/core/json';

@@ -1,8 +1,8 @@
 import { readFile, stat } from 'node:fs/promises';
 
 import { formatError, ValidationError } from '../../base/core/errors';
-import { sha256 } from '../../base/core/json';
-import { sleep } from '../../base/core/retryWhileUnavailable';
+import { sha256 } from '../../base/core/sha256';
+import { sleep } from '../../base/core/timers';
 import { decodeFile } from '../../base/messages/body';
 
 export const MIN_KEY_LENGTH = 16;

@@ -3,9 +3,8 @@ import type { JobName } from '../../../src/engine/consumer/setup/jobTable';
 import { createConsumerContext, type ConsumerContext } from '../../../src/engine/consumer/wiring';
 import type { SessionChannel } from '../../../src/engine/consumer/delivery/deliveries';
 import { processDelivery } from '../../../src/engine/consumer/delivery/processDelivery';
-import { UnavailableError } from '../../../src/base/core/errors';
+import { ClosedError, UnavailableError } from '../../../src/base/core/errors';
 import { Jobs } from '../../../src/base/core/jobs';
-import { ClosedError } from '../../../src/base/core/retryWhileUnavailable';
 import {
   brokerSchema,
   type ConsumerSettings,

@@ -1,5 +1,6 @@
+import { ClosedError } from '../../../base/core/errors';
 import type { Job } from '../../../base/core/jobs';
-import { ClosedError, sleep } from '../../../base/core/retryWhileUnavailable';
+import { sleep } from '../../../base/core/timers';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { Rank } from '../../../base/domain/message';
 import { type ConsumerSettings, declaredDelayMs } from '../../../base/domain/settings';

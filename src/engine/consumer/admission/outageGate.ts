@@ -1,6 +1,7 @@
+import { ClosedError } from '../../../base/core/errors';
 import type { Job } from '../../../base/core/jobs';
 import { mask } from '../../../base/core/mask';
-import { ClosedError, sleep } from '../../../base/core/retryWhileUnavailable';
+import { sleep } from '../../../base/core/timers';
 import { type ConsumerSettings, maxBackoff } from '../../../base/domain/settings';
 import { truncate } from '../../../base/core/text';
 import type { EmitEvent } from '../../../base/domain/events';

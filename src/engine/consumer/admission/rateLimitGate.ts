@@ -1,11 +1,8 @@
-import { RejectedError, UnavailableError } from '../../../base/core/errors';
+import { ClosedError, RejectedError, UnavailableError } from '../../../base/core/errors';
+import { sleep } from '../../../base/core/timers';
 import type { LimitsOwner } from '../../../llm/rateLimiter/limitOwners';
 import type { TaskRateLimit } from '../../../base/domain/rateLimits';
-import {
-  ClosedError,
-  retryWhileUnavailable,
-  sleep,
-} from '../../../base/core/retryWhileUnavailable';
+import { retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
 import type { Lease } from '../../../base/domain/task';
 import {
   beginCall,

@@ -1,4 +1,4 @@
-import { ClosedError } from '../../../base/core/retryWhileUnavailable';
+import { ClosedError } from '../../../base/core/errors';
 import type { Rank } from '../../../base/domain/message';
 import { HEADER } from '../../../base/domain/names';
 import type { RunResult } from '../../../base/domain/outcome';

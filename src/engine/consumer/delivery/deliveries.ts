@@ -1,5 +1,5 @@
-import { messageOf } from '../../../base/core/errors';
-import { ClosedError, sleep } from '../../../base/core/retryWhileUnavailable';
+import { ClosedError, messageOf } from '../../../base/core/errors';
+import { sleep } from '../../../base/core/timers';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { SettleResult, Task } from '../../../base/domain/task';
 import { decode } from '../../../base/messages/decode';

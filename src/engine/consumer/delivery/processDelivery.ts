@@ -1,6 +1,6 @@
+import { ClosedError } from '../../../base/core/errors';
 import type { Callbacks } from '../../callbacks/callbacks';
 import type { ConversationRuns } from '../../conversations/runs';
-import { ClosedError } from '../../../base/core/retryWhileUnavailable';
 import type { Ack, Delivery, DeliveryTag, Rank } from '../../../base/domain/message';
 import type { RunResult } from '../../../base/domain/outcome';
 import type { ConsumerSettings } from '../../../base/domain/settings';

@@ -1,5 +1,4 @@
-import { messageOf } from '../../../base/core/errors';
-import { ClosedError } from '../../../base/core/retryWhileUnavailable';
+import { ClosedError, messageOf } from '../../../base/core/errors';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { DeliveryItem, RunHost } from '../../../base/domain/host';
 import type { EmitEvent } from '../../../base/domain/events';

@@ -1,8 +1,9 @@
+import { sha256 } from '../../../base/core/sha256';
 import { type Delivery, URGENT_IN_TURN } from '../../../base/domain/message';
 import { MAX_REFERENCE_BYTES } from '../../../base/domain/names';
 import { Alarm } from '../../../base/core/alarm';
 import type { ConsumerSettings } from '../../../base/domain/settings';
-import { isObject, sha256 } from '../../../base/core/json';
+import { isObject } from '../../../base/core/json';
 import { textIn } from '../../../base/core/values/text';
 import { normalize } from '../../../base/domain/reference';
 import type { Task } from '../../../base/domain/task';

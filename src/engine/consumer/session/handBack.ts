@@ -1,6 +1,6 @@
-import { sha256 } from '../../../base/core/json';
-import { closeWithTimeout, sleep } from '../../../base/core/retryWhileUnavailable';
+import { sha256 } from '../../../base/core/sha256';
 import { DAY_MS } from '../../../base/core/time';
+import { closeWithTimeout, sleep } from '../../../base/core/timers';
 import {
   type Delivery,
   type DeliveryTag,

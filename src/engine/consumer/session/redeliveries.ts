@@ -1,5 +1,5 @@
 import { Alarm } from '../../../base/core/alarm';
-import { sleep } from '../../../base/core/retryWhileUnavailable';
+import { sleep } from '../../../base/core/timers';
 import { type Delivery, wasReturned } from '../../../base/domain/message';
 import { rankAsNew, rankOf } from '../../../base/messages/rank';
 import type { ConsumerChannel } from '../../../base/rabbitmq/consumerChannel';

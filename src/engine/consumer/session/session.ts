@@ -1,7 +1,7 @@
 import { once, setMaxListeners } from 'node:events';
 
-import { messageOf } from '../../../base/core/errors';
-import { ClosedError, closeWithTimeout } from '../../../base/core/retryWhileUnavailable';
+import { ClosedError, messageOf } from '../../../base/core/errors';
+import { closeWithTimeout } from '../../../base/core/timers';
 import type { Delivery } from '../../../base/domain/message';
 import type { Model } from '../../../base/rabbitmq/connection';
 import { ConsumerChannel, TRANSIT_MS } from '../../../base/rabbitmq/consumerChannel';

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 
-import { closeWithTimeout, sleep } from '../../../base/core/retryWhileUnavailable';
 import { currentTime } from '../../../base/core/time';
+import { closeWithTimeout, sleep } from '../../../base/core/timers';
 import type { Delivery } from '../../../base/domain/message';
 import { laneOf } from '../../../base/domain/names';
 import type { ConsumerSettings } from '../../../base/domain/settings';

@@ -1,5 +1,5 @@
 import { isAgentSwarmError, RejectedError } from '../../../base/core/errors';
-import { withAbortAfter } from '../../../base/core/retryWhileUnavailable';
+import { withAbortAfter } from '../../../base/core/timers';
 import { laneOf } from '../../../base/domain/names';
 import type { TopologySettings } from '../../../base/domain/settings';
 import type { BrokerConnection, Model } from '../../../base/rabbitmq/connection';

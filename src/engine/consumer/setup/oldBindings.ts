@@ -1,5 +1,5 @@
+import { sleep } from '../../../base/core/timers';
 import { laneOf } from '../../../base/domain/names';
-import { sleep } from '../../../base/core/retryWhileUnavailable';
 import type { TopologySettings } from '../../../base/domain/settings';
 import type { LeftQueue } from '../../../base/domain/events';
 import { readQueues } from '../../../base/rabbitmq/brokerState';

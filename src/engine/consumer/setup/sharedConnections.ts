@@ -1,7 +1,7 @@
 import type { CredentialRefresher } from '../../../base/core/credentialRefresher';
+import { sha256 } from '../../../base/core/sha256';
 import type { BrokerSettings, RedisSettings } from '../../../base/domain/settings';
 import { type Share, SharedPool } from '../../../base/core/sharedPool';
-import { sha256 } from '../../../base/core/json';
 import { BrokerConnection } from '../../../base/rabbitmq/connection';
 import { RedisClient } from '../../../base/redis/client';
 

@@ -1,8 +1,8 @@
 import { formatError, RejectedError } from '../../../base/core/errors';
 import type { Job, JobContext } from '../../../base/core/jobs';
-import { sleep, withAbortAfter } from '../../../base/core/retryWhileUnavailable';
 import { Semaphore } from '../../../base/core/semaphore';
 import { HOUR_MS } from '../../../base/core/time';
+import { sleep, withAbortAfter } from '../../../base/core/timers';
 import type { EmitEvent } from '../../../base/domain/events';
 import {
   type DelayKind,

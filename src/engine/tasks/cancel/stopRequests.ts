@@ -1,7 +1,7 @@
 import { messageOf } from '../../../base/core/errors';
 import type { Job } from '../../../base/core/jobs';
-import { sleep } from '../../../base/core/retryWhileUnavailable';
 import { HOUR_MS } from '../../../base/core/time';
+import { sleep } from '../../../base/core/timers';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RunHost } from '../../../base/domain/host';
 import type { TaskName } from '../../../base/domain/task';

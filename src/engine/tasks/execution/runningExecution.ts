@@ -1,10 +1,7 @@
 import { ValidationError } from '../../../base/core/errors';
-import {
-  REPORT_WAIT_MS,
-  retryWhileUnavailable,
-  withTimeout,
-} from '../../../base/core/retryWhileUnavailable';
+import { REPORT_WAIT_MS, retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
 import { DAY_MS } from '../../../base/core/time';
+import { withTimeout } from '../../../base/core/timers';
 import { batchWithFallback } from '../../../base/redis/batcher';
 import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';

@@ -1,4 +1,4 @@
-import { ClosedError } from '../../../base/core/retryWhileUnavailable';
+import { ClosedError } from '../../../base/core/errors';
 import { currentTime, DAY_MS } from '../../../base/core/time';
 import { type Delivery, type Rank, wasReturned } from '../../../base/domain/message';
 import type { Task, Whereabouts } from '../../../base/domain/task';

@@ -1,6 +1,6 @@
 import { chunksOf } from '../../../base/core/chunks';
+import { ClosedError } from '../../../base/core/errors';
 import type { Job } from '../../../base/core/jobs';
-import { ClosedError } from '../../../base/core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { Loaded, Task, WorkflowName } from '../../../base/domain/task';
 import { titleOf } from '../../../base/domain/taskTitle';

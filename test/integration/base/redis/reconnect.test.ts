@@ -1,4 +1,4 @@
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
+import { ClosedError } from '../../../../src/base/core/errors';
 import { redisSchema } from '../../../../src/base/domain/settings';
 import { RedisClient } from '../../../../src/base/redis/client';
 import { startFaultProxy, type FaultProxy } from '../../../support/network/faultProxy';

@@ -1,7 +1,7 @@
 import type { GetMessage } from 'amqplib';
 
+import { ClosedError } from '../../../../src/base/core/errors';
 import { SettlementPublisher } from '../../../../src/engine/consumer/settlement/settlementPublisher';
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
 import { HEADER } from '../../../../src/base/domain/names';
 import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
 import { dispatchAll } from '../../../support/engine/dispatchAll';

@@ -1,7 +1,6 @@
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
 import { awaitGroup } from '../../../../src/engine/groups/awaitGroup';
 import { FullWorker } from '../../../../src/engine/groups/fullWorkers';
-import { UnavailableError } from '../../../../src/base/core/errors';
+import { ClosedError, UnavailableError } from '../../../../src/base/core/errors';
 import { withRedisOf, type WithRedis } from '../../../../src/base/redis/client';
 import { abandonGroups, cancelGroup } from '../../../../src/engine/tasks/cancel/cancelSwarm';
 import { Alarm } from '../../../../src/base/core/alarm';

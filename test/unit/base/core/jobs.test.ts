@@ -1,6 +1,6 @@
-import { UnavailableError } from '../../../../src/base/core/errors';
+import { ClosedError, UnavailableError } from '../../../../src/base/core/errors';
 import { type Job, Jobs } from '../../../../src/base/core/jobs';
-import { ClosedError, sleep } from '../../../../src/base/core/retryWhileUnavailable';
+import { sleep } from '../../../../src/base/core/timers';
 
 let jobs: Jobs<'a' | 'b' | 'manual'>;
 let errors: unknown[];

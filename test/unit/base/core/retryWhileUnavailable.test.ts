@@ -1,12 +1,8 @@
-import { RejectedError, UnavailableError } from '../../../../src/base/core/errors';
-import {
-  ClosedError,
-  retryWhileUnavailable,
-  sleep,
-  withTimeout,
-} from '../../../../src/base/core/retryWhileUnavailable';
+import { ClosedError, RejectedError, UnavailableError } from '../../../../src/base/core/errors';
+import { retryWhileUnavailable } from '../../../../src/base/core/retryWhileUnavailable';
 import { SharedPool } from '../../../../src/base/core/sharedPool';
 import { Semaphore } from '../../../../src/base/core/semaphore';
+import { sleep, withTimeout } from '../../../../src/base/core/timers';
 
 const away = (message = 'away') => new UnavailableError('unreachable', message, 'wait');
 const refused = () => new RejectedError('conflict', 'no', 'change it');

@@ -1,7 +1,6 @@
 import { IllegalOperationError } from 'amqplib';
 
-import { UnavailableError } from '../../../../src/base/core/errors';
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
+import { ClosedError, UnavailableError } from '../../../../src/base/core/errors';
 import { brokerSchema } from '../../../../src/base/domain/settings';
 import { brokerCause, lossCause } from '../../../../src/base/rabbitmq/errors';
 

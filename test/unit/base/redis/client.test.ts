@@ -1,7 +1,6 @@
 import type { Cluster, Redis } from 'ioredis';
 
-import { UnavailableError } from '../../../../src/base/core/errors';
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
+import { ClosedError, UnavailableError } from '../../../../src/base/core/errors';
 import { redisSchema } from '../../../../src/base/domain/settings';
 import { RedisClient } from '../../../../src/base/redis/client';
 import { ConnectionState, openClient } from '../../../../src/base/redis/connection';

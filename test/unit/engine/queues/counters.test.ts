@@ -1,7 +1,6 @@
 import { QueueCounters } from '../../../../src/engine/queues/counters';
-import { UnavailableError } from '../../../../src/base/core/errors';
+import { ClosedError, UnavailableError } from '../../../../src/base/core/errors';
 import { Jobs } from '../../../../src/base/core/jobs';
-import { ClosedError } from '../../../../src/base/core/retryWhileUnavailable';
 import type { RedisClient } from '../../../../src/base/redis/client';
 import { Keys } from '../../../../src/base/redis/keys';
 

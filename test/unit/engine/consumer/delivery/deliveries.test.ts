@@ -1,8 +1,8 @@
+import { ClosedError } from '../../../../../src/base/core/errors';
 import {
   Deliveries,
   type DeliveriesContext,
 } from '../../../../../src/engine/consumer/delivery/deliveries';
-import { ClosedError } from '../../../../../src/base/core/retryWhileUnavailable';
 import { consumerSchema } from '../../../../../src/base/domain/settings';
 import type { Delivery } from '../../../../../src/base/domain/message';
 

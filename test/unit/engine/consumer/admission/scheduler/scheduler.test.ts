@@ -1,4 +1,4 @@
-import { sha256 } from '../../../../../../src/base/core/json';
+import { sha256 } from '../../../../../../src/base/core/sha256';
 import { type Plan, World } from './world';
 
 /** More waits than this mean that a task never starts. */
