@@ -335,7 +335,7 @@ export type {
 } from './llm/providers/llmRequest';
 export { type PromptMessage, textOfContent } from './llm/providers/promptMessages';
 export { type PaidApi, recognizeApi } from './llm/providers/providerApis';
-export { isProviderCredential, isProviderHost } from './llm/providers/providerHosts';
+export { isProviderCredential, isProviderHost } from './llm/providers/lookup';
 export { readBilledOptions } from './llm/providers/providerRequest';
 export {
   LITELLM_COST_HEADER,

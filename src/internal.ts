@@ -23,7 +23,7 @@ export { sha256 } from './base/core/sha256';
 export { watchForShutdown } from './base/core/shutdown';
 export { Sweeper } from './base/core/sweeper';
 export { shorten, truncate } from './base/core/text';
-export { currentTime } from './base/core/time';
+export { currentTime, DAY_MS, HOUR_MS, MINUTE_MS } from './base/core/time';
 export { sleep, withTimeout } from './base/core/timers';
 export { readSettings } from './base/core/validation';
 export { readTime } from './base/core/values/dates';
@@ -284,6 +284,8 @@ export {
   COMPATIBLE,
   compatibleNameAt,
   isMeteredNode,
+  isProviderCredential,
+  isProviderHost,
   nameOfRequest,
   providerNamed,
   providerOfCredential,
@@ -292,7 +294,6 @@ export {
 } from './llm/providers/lookup';
 export { type PromptMessage, textOfContent } from './llm/providers/promptMessages';
 export { isLlmRequest, type PaidApi, recognizeApi } from './llm/providers/providerApis';
-export { isProviderCredential, isProviderHost } from './llm/providers/providerHosts';
 export { readBilledOptions } from './llm/providers/providerRequest';
 export {
   LITELLM_COST_HEADER,

@@ -4,8 +4,8 @@ import {
   perObject,
   type RedisSettings,
   ValidationError,
-  withRedis,
   type WithRedis,
+  withRedisOf,
 } from '../../src/internal';
 import { redisOf, selectedRedisCredential } from '../lib/forms/credentials';
 import { behaviourOf } from '../lib/forms/versions';
@@ -30,7 +30,7 @@ export async function redisSettings(context: IExecuteFunctions): Promise<RedisSe
 /** @throws ValidationError if no credential is selected */
 export async function requireRedis(context: IExecuteFunctions): Promise<WithRedis> {
   const settings = await redisSettings(context);
-  return (use) => withRedis(settings, use);
+  return withRedisOf(settings);
 }
 
 /** Returns the Redis settings, or undefined if no credential is selected. */
@@ -43,5 +43,5 @@ export async function redisSettingsIfChosen(
 /** Like `requireRedis`, but returns undefined if no credential is selected. */
 export async function redisIfChosen(context: IExecuteFunctions): Promise<WithRedis | undefined> {
   const settings = await redisSettingsIfChosen(context);
-  return settings && ((use) => withRedis(settings, use));
+  return settings && withRedisOf(settings);
 }

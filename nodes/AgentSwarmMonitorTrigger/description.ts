@@ -1,11 +1,10 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { monitorSchema } from '../../src/internal';
+import { MINUTE_MS, monitorSchema } from '../../src/internal';
 import { alertChoices } from '../lib/forms/alertChoices';
 import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf } from '../lib/forms/fields';
-import { MINUTE_MS } from '../lib/forms/parameters';
 import { CURRENT_VERSION } from '../lib/forms/versions';
 
 const DEFAULTS = monitorSchema.parse({});

@@ -6,6 +6,7 @@ import {
   checkAlertsNow,
   checkBroker,
   checkRedis,
+  MINUTE_MS,
   Monitor,
   type MonitorEvent,
   monitorSchema,
@@ -26,7 +27,7 @@ import { brokerOf } from '../lib/forms/credentials';
 import { nodeErrorOf } from '../lib/forms/errors';
 import { behaviourOf } from '../lib/forms/versions';
 import { propertiesOf, toSettings } from '../lib/forms/fields';
-import { MINUTE_MS, toFraction } from '../lib/forms/parameters';
+import { toFraction } from '../lib/forms/parameters';
 import { retiredFields } from '../lib/forms/retiredFields';
 import { ALL_ALERTS, monitorTriggerDescription } from './description';
 

@@ -1,5 +1,4 @@
-import type { TriggerSettings, UnmatchedPath } from '../../src/internal';
-import { MINUTE_MS } from '../lib/forms/parameters';
+import { MINUTE_MS, type TriggerSettings, type UnmatchedPath } from '../../src/internal';
 
 type ConversationSettings = NonNullable<TriggerSettings['conversation']>;
 

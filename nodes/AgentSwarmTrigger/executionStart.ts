@@ -1,11 +1,12 @@
 import type { IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
 
 import {
-  describeSharing,
   type DeliveryItem,
+  describeSharing,
   type FollowedExecution,
   followExecution,
   type LiveToken,
+  MINUTE_MS,
   misconfigured,
   otherWorkflows,
   type RedisSettings,
@@ -13,8 +14,9 @@ import {
   type RunEnd,
   startExecutionSpan,
   ValidationError,
-  withRedis,
   type WithRedis,
+  withRedis,
+  withRedisOf,
 } from '../../src/internal';
 import { storeDigests } from '../lib/executions/runDigests';
 import { obeyStop } from '../lib/executions/stopWatch';
@@ -34,7 +36,7 @@ import { registerCaller } from '../lib/executions/failExecution';
 import { takeOwnNodes } from '../lib/n8nInternals/runningExecution/workflowNodes';
 import { keepConnections } from '../lib/n8nInternals/otherExecutions/savedExecution';
 import { isDetachedCall, requestOutput } from '../lib/n8nInternals/runData/lastOutput';
-import { MINUTE_MS, readNumberField, toMs } from '../lib/forms/parameters';
+import { readNumberField, toMs } from '../lib/forms/parameters';
 import { behaviourOf } from '../lib/forms/versions';
 import { traceOfDelivery } from '../lib/executions/origin';
 import { ExecutionMeter } from '../lib/metering/executionMeter';
@@ -120,7 +122,7 @@ async function meterTasks(
     if (error instanceof ValidationError && items.length === 1) {
       const settings = await redis;
       const refusal = misconfigured(error.message, error.hint);
-      await reportRefusal((operation) => withRedis(settings, operation), tokensOf(items), refusal);
+      await reportRefusal(withRedisOf(settings), tokensOf(items), refusal);
     }
     throw error;
   }
@@ -156,7 +158,7 @@ async function hintAtSharing(
   const { swarm } = (items[0]?.json ?? {}) as unknown as Partial<DeliveryItem>;
   const token = swarm && liveTokenOf(swarm.delivery);
   if (!token) return;
-  const withSettings: WithRedis = (operation) => withRedis(settings, operation);
+  const withSettings = withRedisOf(settings);
   const others = await otherWorkflows(withSettings, token.queueId, context.getWorkflow().id);
   if (others.length === 0) return;
   const message = describeSharing(swarm.queue, others);
@@ -192,7 +194,7 @@ async function follow(
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
   const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');
   const settings = await redis;
-  return await followExecution((operation) => withRedis(settings, operation), tokens, {
+  return await followExecution(withRedisOf(settings), tokens, {
     execution: context.getExecutionId(),
     leaseMs: toMs(leaseSeconds, 1000) ?? DEFAULTS.leaseMs,
     taskTimeoutMs: toMs(timeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,

@@ -1,6 +1,13 @@
-import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src/internal';
+import {
+  conversationSchema,
+  DAY_MS,
+  HOUR_MS,
+  MAX_BODY_BYTES,
+  MINUTE_MS,
+  triggerSchema,
+} from '../../src/internal';
 import { field, shownIf } from '../lib/forms/fields';
-import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../lib/forms/parameters';
+import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
 import { dataSchemaFields } from '../lib/forms/schemas';
 

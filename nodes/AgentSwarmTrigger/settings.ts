@@ -4,7 +4,10 @@ import {
   asNumber,
   checkDepth,
   cleanText,
+  DAY_MS,
+  HOUR_MS,
   isObject,
+  MINUTE_MS,
   parseJson,
   readFlag,
   readNumber,
@@ -16,7 +19,7 @@ import {
 import { n8nSetting } from '../lib/n8nInternals/access/environment';
 import { propertiesOf, type Take, toSettings } from '../lib/forms/fields';
 import { readDataSchema } from '../lib/forms/schemas';
-import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../lib/forms/parameters';
+import { KIB, toFraction } from '../lib/forms/parameters';
 import { nameIn, requiredName } from '../lib/forms/queueFields';
 import { readLimits, readRateLimitName } from '../lib/forms/rateLimitFields';
 import { retiredFields } from '../lib/forms/retiredFields';

@@ -8,6 +8,7 @@ import type {
 import {
   currentTime,
   formatError,
+  MINUTE_MS,
   missingQueueExplainer,
   previewJson,
   previewMessage,
@@ -18,13 +19,13 @@ import {
   type TriggerSettings,
   type UnmatchedPath,
   withRedis,
+  withRedisOf,
 } from '../../src/internal';
 import { describeFutileNodes } from '../lib/executions/futileErrors';
 import { toNodeItems } from '../lib/executions/runHost';
 import { sampleScopeOf } from '../lib/executions/samples';
 import { brokerOf, redisOf } from '../lib/forms/credentials';
 import { hintOnce } from '../lib/forms/hints';
-import { MINUTE_MS } from '../lib/forms/parameters';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
@@ -82,7 +83,7 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
     return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
-    const explain = missingQueueExplainer((operation) => withRedis(redis, operation), broker.vhost);
+    const explain = missingQueueExplainer(withRedisOf(redis), broker.vhost);
     const explained = await explain(error);
     const missing = `Queue "${settings.topology.queue}" does not exist until the published trigger has started.`;
     if (isAutomatic) {

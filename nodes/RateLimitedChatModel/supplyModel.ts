@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { adviceOf, type RedisSettings, withRedis } from '../../src/internal';
+import { adviceOf, type RedisSettings, withRedisOf } from '../../src/internal';
 import { liveTokenOf, ownDeliveries } from '../lib/executions/deliveryFinder';
 import { followResumed } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
@@ -41,7 +41,7 @@ export async function supplyModel(
     checkSubNode(context);
     const redis = await redisOf(context);
     const caller = parentContext(context);
-    followResumed(caller, () => Promise.resolve((operation) => withRedis(redis, operation)));
+    followResumed(caller, () => Promise.resolve(withRedisOf(redis)));
     await continueMetering(caller, () => Promise.resolve(redis));
     await watchPaidNodes(context, redis);
     takeOver(model);

@@ -7,8 +7,11 @@ import type {
 
 import {
   checkDepth,
+  DAY_MS,
   durationReader,
+  HOUR_MS,
   messageOf,
+  MINUTE_MS,
   ownValueAt,
   parseJson,
   readFlag,
@@ -24,9 +27,6 @@ import { behaviourOf } from './versions';
 const FENCED = /^\s*```\w*\s([^]*)```\s*$/;
 
 export const KIB = 1024;
-export const MINUTE_MS = 60_000;
-export const HOUR_MS = 3_600_000;
-export const DAY_MS = 24 * HOUR_MS;
 
 /** Number parsers, keyed by the unit in parentheses at the end of a field's label. */
 const UNIT_READERS: Readonly<Record<string, typeof readNumber>> = {

@@ -1,7 +1,6 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type ModelOwner, sha256 } from '../../../src/internal';
-import { DAY_MS, MINUTE_MS } from '../forms/parameters';
+import { DAY_MS, MINUTE_MS, type ModelOwner, sha256 } from '../../../src/internal';
 import { limitsOwnerOf } from '../forms/rateLimitFields';
 import { isTest } from '../n8nInternals/runningExecution/execution';
 import { nodesOfWorkflow } from '../n8nInternals/runningExecution/workflowNodes';

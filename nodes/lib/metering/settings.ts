@@ -1,7 +1,7 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { invalidValue, isBlank, type RateLimitLimits } from '../../../src/internal';
-import { MINUTE_MS, readNumberField } from '../forms/parameters';
+import { invalidValue, isBlank, MINUTE_MS, type RateLimitLimits } from '../../../src/internal';
+import { readNumberField } from '../forms/parameters';
 import { nameIn } from '../forms/queueFields';
 import { MAX_WAIT_MINUTES, readLimits } from '../forms/rateLimitFields';
 

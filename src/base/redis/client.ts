@@ -236,6 +236,11 @@ export function withRedisOf(settings: RedisSettings): WithRedis {
   return (operation) => withRedis(settings, operation);
 }
 
+/** Returns a `WithRedis` that uses a client which is already open. */
+export function withClient(redis: RedisClient): WithRedis {
+  return (operation) => operation(redis);
+}
+
 /** Closes the connections that are not in use. */
 export async function closeIdleRedisClients(): Promise<void> {
   await pool.closeIdle();

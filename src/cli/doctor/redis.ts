@@ -8,7 +8,7 @@ import type { DeadLetter, DeadLetterQueue } from '../../engine/deadLetters/deadL
 import { claimId, claimsIn, isClaim } from '../../base/messages/claims';
 import { MAX_SHARE } from '../../engine/payloads/payloads';
 import { readServerInfoOfEach, type ServerInfo } from '../../base/redis/check';
-import type { RedisClient } from '../../base/redis/client';
+import { type RedisClient, withClient } from '../../base/redis/client';
 import { sampleKeys } from '../../base/redis/sampleKeys';
 import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../engine/queues/queues';
 import { type Finding, Findings } from './findings';
@@ -166,7 +166,7 @@ export async function claimFindings(
     const source: DeadLetterQueue = {
       broker,
       queue: dead,
-      withRedis: (operation) => operation(redis),
+      withRedis: withClient(redis),
     };
     const deadLetters = await readDeadLetters(source);
     const claims = deadLetters.flatMap(({ headers }) => claimsIn(headers));

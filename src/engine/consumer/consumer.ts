@@ -18,7 +18,7 @@ import { DeadLetterIndex } from '../deadLetters/deadLetterIndex';
 import type { BrokerConnection, Model } from '../../base/rabbitmq/connection';
 import { delayRoute, formerDelayRoute } from '../../base/rabbitmq/delayQueues';
 import { deadQueue } from '../../base/rabbitmq/topology';
-import type { RedisClient } from '../../base/redis/client';
+import { type RedisClient, withClient } from '../../base/redis/client';
 import { queueIdOf } from '../../base/redis/keys';
 import { rememberCluster } from '../queues/clusters';
 import { workflowHeartbeatJob } from '../queues/queueWorkflows';
@@ -362,11 +362,11 @@ export class Consumer {
       hasDeadLetter: async (id, orRemoved) => {
         // A dead letter that is missing from the Redis index was deliberately discarded or replayed. If RabbitMQ had
         // lost it, it would still be in the index.
-        const index = new DeadLetterIndex((operation) => operation(redis), deadQueueId);
+        const index = new DeadLetterIndex(withClient(redis), deadQueueId);
         if (orRemoved && !(await index.find(id)).has) return true;
         const dead = { broker: this.connection.settings, queue: deadQueue(settings.topology) };
         return await hasDeadLetter(
-          { ...dead, withRedis: (operation) => operation(redis) },
+          { ...dead, withRedis: withClient(redis) },
           id,
           this.closing.signal,
         );

@@ -22,7 +22,7 @@ import {
 } from '../../base/rabbitmq/bulkPublishing';
 import { missingQueueExplainer } from '../queues/startFailures';
 import { Batcher } from '../../base/redis/batcher';
-import type { RedisClient } from '../../base/redis/client';
+import { type RedisClient, withClient } from '../../base/redis/client';
 import { scheduleCheckScript } from '../../base/redis/dueSet';
 import { nonceOf, readGroupRecord } from '../../base/redis/groupRecord';
 import { luaScript } from '../../base/redis/script';
@@ -261,7 +261,7 @@ export async function publishChildren(
     await redis.ask((client) => client.hdel(unpublished, ...indexes.map(String)));
     return indexes.map(() => undefined);
   }, PAGE);
-  const explain = missingQueueExplainer((operation) => operation(redis), publisher.vhost);
+  const explain = missingQueueExplainer(withClient(redis), publisher.vhost);
   const publish = async (index: number, message: Outgoing) => {
     try {
       await broker.use(() => exchanges.check(message.exchange));

@@ -20,7 +20,7 @@ import type { JoinSpec } from '../../base/messages/encode';
 import type { JsonObject } from '../../base/core/json';
 import { isBlank, textIn } from '../../base/core/values/text';
 import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
-import type { WithRedis } from '../../base/redis/client';
+import { withClient, type WithRedis } from '../../base/redis/client';
 import { passedOn, type PassOn } from '../../base/messages/grants';
 import {
   type ChildRequest,
@@ -218,7 +218,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
           { key, child: childMembership, parent: parent?.key, round, ...mark },
           {
             settings: dispatchSettings,
-            withRedis: (operation) => operation(redis),
+            withRedis: withClient(redis),
             passOn: work.passOn,
           },
         );

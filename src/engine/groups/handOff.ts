@@ -10,7 +10,7 @@ import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare, sendTask } from '../dispatch/sendTask';
 import { missingQueueExplainer } from '../queues/startFailures';
-import type { WithRedis } from '../../base/redis/client';
+import { withClient, type WithRedis } from '../../base/redis/client';
 import { signerOf } from '../../base/redis/signingKeys';
 import type { PassOn } from '../../base/messages/grants';
 import { withoutPayloads } from '../../base/messages/runData';
@@ -96,7 +96,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
         client: task.client,
         ...tenantMark(task.tenant, reference.tenant, read.exchange),
       },
-      { settings, publisher, withRedis: (operation) => operation(redis), passOn: work.passOn },
+      { settings, publisher, withRedis: withClient(redis), passOn: work.passOn },
       await signerOf(redis).ready(),
     ).catch(async (error: unknown) => {
       throw await missingQueueExplainer(withRedis, publisher.vhost)(error);

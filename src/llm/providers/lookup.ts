@@ -61,3 +61,14 @@ export function nameOfRequest(baseUrl: string, credentialType: string | undefine
 /** Returns the first provider whose prices are listed under this ID. */
 export const providerOfPriceListId = (id: string): Provider | undefined =>
   PROVIDERS.find(({ priceList }) => priceList === id);
+
+/**
+ * An HTTP request is metered if it goes to an AI provider's host or uses its credential type.
+ *
+ * @param hostname without a port, as in `URL.hostname`
+ */
+export const isProviderHost = (hostname: string): boolean =>
+  PROVIDERS.some(({ hosts }) => isHostIn(hosts, hostname));
+
+export const isProviderCredential = (type: string): boolean =>
+  providerOfCredential(type) !== undefined;

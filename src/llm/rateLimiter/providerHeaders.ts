@@ -5,7 +5,7 @@ import type {
   ProviderLimit,
   ProviderLimits,
 } from '../../base/domain/reportedLimits';
-import { millisecondsIn } from '../../base/core/time';
+import { DAY_MS, millisecondsIn } from '../../base/core/time';
 
 const conventionOf = (provider: string) =>
   providerNamed(provider)?.rateLimits ?? OPENAI_RATE_LIMITS;
@@ -19,8 +19,6 @@ export function outputOnArrival(provider: string, maxOutput: number | undefined)
   const { counts, withoutMaximum = 0 } = conventionOf(provider);
   return counts === 'produced' ? 0 : (maxOutput ?? withoutMaximum);
 }
-
-const DAY_MS = 86_400_000;
 
 /**
  * Parses the per-minute rate limits from a response's headers. Returns undefined if there are none.

@@ -16,7 +16,7 @@ import {
 import { BrokerConnection } from '../../base/rabbitmq/connection';
 import { ConfirmingPublisher } from '../../base/rabbitmq/publisher';
 import { missingQueueExplainer } from '../../engine/queues/startFailures';
-import { RedisClient } from '../../base/redis/client';
+import { RedisClient, withClient } from '../../base/redis/client';
 import { signerOf } from '../../base/redis/signingKeys';
 import { registeredQueue } from '../../engine/queues/queues';
 import { markAccepted } from '../../engine/tasks/records/accepted';
@@ -130,7 +130,7 @@ export class Intake {
         ),
       );
     }
-    const explain = missingQueueExplainer((operation) => operation(redis), publisher.vhost);
+    const explain = missingQueueExplainer(withClient(redis), publisher.vhost);
     await this.checkLength(queue, settings.max_length, tasks.length).catch(
       async (error: unknown) => {
         throw await explain(error);
@@ -139,7 +139,7 @@ export class Intake {
     const context: SendingContext = {
       settings: DISPATCH,
       publisher,
-      withRedis: (operation) => operation(redis),
+      withRedis: withClient(redis),
       // API clients cannot refer to stored payloads, so the task needs no permissions to read such payloads.
       passOn: () => Promise.resolve([]),
     };
@@ -202,7 +202,7 @@ export class Intake {
     let length = this.lengths.get(queue);
     if (!length || now - length.at > LENGTH_MS) {
       const before = length && now - length.at < 2 * LENGTH_MS ? length.known : undefined;
-      const read = countWaitingTasks(this.publisher, (operation) => operation(this.redis), queue);
+      const read = countWaitingTasks(this.publisher, withClient(this.redis), queue);
       const next: QueueLength = { at: now, known: before, read };
       next.read.then(
         (waiting) => (next.known = waiting),

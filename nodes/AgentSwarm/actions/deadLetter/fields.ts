@@ -1,6 +1,11 @@
-import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src/internal';
+import {
+  type DeadLetterFilter,
+  MINUTE_MS,
+  splitList,
+  ValidationError,
+} from '../../../../src/internal';
 import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
-import { MINUTE_MS, toMs } from '../../../lib/forms/parameters';
+import { toMs } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
 
 /** Dead-letter reasons, sorted by label. The reasons marked "(RabbitMQ)" come from the broker itself. */

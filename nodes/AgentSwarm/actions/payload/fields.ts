@@ -1,6 +1,5 @@
-import { payloadSchema } from '../../../../src/internal';
+import { HOUR_MS, payloadSchema } from '../../../../src/internal';
 import { field } from '../../../lib/forms/fields';
-import { HOUR_MS } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
 
 export const claimField = field.text(

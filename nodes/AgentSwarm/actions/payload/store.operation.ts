@@ -2,6 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
   checkPayloadSize,
+  HOUR_MS,
   type Json,
   passedOn,
   type Payload,
@@ -10,7 +11,7 @@ import {
 } from '../../../../src/internal';
 import { field } from '../../../lib/forms/fields';
 import { withLabel } from '../../../lib/forms/errors';
-import { HOUR_MS, toMs } from '../../../lib/forms/parameters';
+import { toMs } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
 import { itemOperation } from '../../operation';
 import { timeToLiveField } from './fields';

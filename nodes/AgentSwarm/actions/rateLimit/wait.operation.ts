@@ -2,13 +2,15 @@ import { randomUUID } from 'node:crypto';
 
 import {
   askSchema,
+  DAY_MS,
+  MINUTE_MS,
   textIn,
   ValidationError,
   waitForReservation,
   writeReservation,
 } from '../../../../src/internal';
 import { field, type FormValues, propertiesOf, toSettings } from '../../../lib/forms/fields';
-import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../lib/forms/parameters';
+import { toMs, toTime } from '../../../lib/forms/parameters';
 import { isStartedByTask } from '../../../lib/executions/deliveryFinder';
 import { refusalError } from '../../../lib/forms/rateLimitErrors';
 import {

@@ -9,6 +9,7 @@ import {
   type DispatchResult,
   dispatchSchema,
   type DispatchSettings,
+  HOUR_MS,
   isBlank,
   isObject,
   KnownTasks,
@@ -33,7 +34,7 @@ import {
 } from '../../../lib/forms/fields';
 import { readDataSchema } from '../../../lib/forms/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
-import { HOUR_MS, KIB, type Parameters, toMs } from '../../../lib/forms/parameters';
+import { KIB, type Parameters, toMs } from '../../../lib/forms/parameters';
 import { isTest, isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { readLocalTime } from '../../../lib/forms/localTime';
 import { retiredFields } from '../../../lib/forms/retiredFields';

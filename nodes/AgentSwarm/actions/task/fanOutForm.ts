@@ -1,7 +1,6 @@
-import { BUDGET_LABELS, groupSchema } from '../../../../src/internal';
+import { BUDGET_LABELS, groupSchema, MINUTE_MS } from '../../../../src/internal';
 import { dollarsField } from '../../../lib/forms/dollars';
 import { field, shownIf } from '../../../lib/forms/fields';
-import { MINUTE_MS } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
 import { listOptions } from './fanOutList';
 import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';

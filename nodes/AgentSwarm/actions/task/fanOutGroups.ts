@@ -6,6 +6,7 @@ import {
   dispatchSchema,
   type FanOutWork,
   groupSchema,
+  MINUTE_MS,
   splitList,
 } from '../../../../src/internal';
 import { tokenIn } from '../../../lib/executions/deliveryFinder';
@@ -21,7 +22,6 @@ import {
   toSettings,
 } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
-import { MINUTE_MS } from '../../../lib/forms/parameters';
 import { readDataSchema } from '../../../lib/forms/schemas';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';

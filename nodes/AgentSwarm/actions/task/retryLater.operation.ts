@@ -1,6 +1,6 @@
-import { MAX_DELAY_MS } from '../../../../src/internal';
+import { MAX_DELAY_MS, MINUTE_MS } from '../../../../src/internal';
 import { field } from '../../../lib/forms/fields';
-import { MINUTE_MS, toTime } from '../../../lib/forms/parameters';
+import { toTime } from '../../../lib/forms/parameters';
 import { outcomeOperation, reasonField } from './outcomeOperation';
 
 const delay = field.number(

@@ -5,8 +5,8 @@ import {
   recordUnmetered,
   type RedisSettings,
   type UnmeteredChange,
-  withRedis,
   type WithRedis,
+  withRedisOf,
   withTimeout,
 } from '../../../../src/internal';
 import { redisOf, selectedRedisCredential } from '../../forms/credentials';
@@ -386,7 +386,7 @@ class Watch {
         readRedis(),
         (this.tasks ??= this.watched.readTasks()),
       ]);
-      await operation((use) => withRedis(settings, use), tasks);
+      await operation(withRedisOf(settings), tasks);
     };
     const writes = run()
       .catch(() => undefined)

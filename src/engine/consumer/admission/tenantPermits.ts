@@ -1,5 +1,5 @@
 import type { Job } from '../../../base/core/jobs';
-import { DAY_MS } from '../../../base/core/time';
+import { DAY_MS, MINUTE_MS } from '../../../base/core/time';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { Task } from '../../../base/domain/task';
 import { tenantGroupOf } from '../../../base/messages/backlogGroup';
@@ -46,7 +46,6 @@ type Operation = Pick<Holding, 'task' | 'holder'> &
     | { readonly name: 'wait'; readonly owner: string }
   );
 
-const MINUTE_MS = 60_000;
 /** The distance between priority classes in Redis. It exceeds any timestamp, so a higher class always sorts first. */
 const LEAD_MS = 2 ** 43;
 /**

@@ -2,7 +2,7 @@ import type { Job } from '../../../base/core/jobs';
 import type { Task } from '../../../base/domain/task';
 import { healthSignalOf } from '../../../base/failures/classify';
 import { parentGroupOf } from '../../../base/messages/backlogGroup';
-import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
+import { type RedisClient, type WaitForRedis, withClient } from '../../../base/redis/client';
 import { ancestorsOfChild, nameInSwarm } from '../../../llm/spending/swarmLedger';
 import type { Holder } from '../../groups/slotDeadlock';
 import { RENEW_WAITER_MS, Waiters } from '../../groups/waiters';
@@ -40,7 +40,7 @@ export class WaiterGate implements Limit {
   private readonly reserved = new Map<Ticket, Holder>();
 
   constructor(private readonly options: WaiterGateOptions) {
-    this.waiters = new Waiters((operation) => operation(options.redis), options.instance);
+    this.waiters = new Waiters(withClient(options.redis), options.instance);
   }
 
   /** Closes the gate for tasks at this task's depth. Called when the task is postponed for lack of an n8n slot. */

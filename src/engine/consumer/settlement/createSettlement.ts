@@ -23,7 +23,7 @@ import { roundDelay } from '../../../base/rabbitmq/delayQueues';
 import { isMissing } from '../../../base/rabbitmq/errors';
 import { type ConfirmingPublisher, withPublisher } from '../../../base/rabbitmq/publisher';
 import { deadQueue } from '../../../base/rabbitmq/topology';
-import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
+import { type RedisClient, type WaitForRedis, withClient } from '../../../base/redis/client';
 import { signerOf } from '../../../base/redis/signingKeys';
 import { callbackFollowersJob, successorOf } from '../../tasks/outcomes/callbackFollowers';
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
@@ -172,7 +172,7 @@ function createPublisher(
 ): SettlementPublisher {
   const { settings, broker, redis, queue, delayRoute, payloads } = options;
   const signer = signerOf(redis);
-  const deadLetterIndex = new DeadLetterIndex((use) => use(redis), options.deadQueueId);
+  const deadLetterIndex = new DeadLetterIndex(withClient(redis), options.deadQueueId);
   // The publisher is pooled: all nodes in this process with the same credential share its connection.
   const usePublisher = <T>(use: (publisher: ConfirmingPublisher) => Promise<T>) =>
     withPublisher(broker, use, options.reloadCredentials?.broker);

@@ -4,7 +4,7 @@ import { backoffByAge } from '../../../base/core/backoff';
 import type { Job } from '../../../base/core/jobs';
 import type { RunHost, SavedEnd } from '../../../base/domain/host';
 import { currentTime } from '../../../base/core/time';
-import type { RedisClient } from '../../../base/redis/client';
+import { type RedisClient, withClient } from '../../../base/redis/client';
 import { scheduleCheckScript, takeDueScript } from '../../../base/redis/dueSet';
 import { readTask } from '../../../base/redis/taskRecord';
 import { reportEndAfterWait } from './inPlaceWait';
@@ -138,7 +138,7 @@ export class WaitingTasks implements Job {
       const unmetered = end?.readUnmetered
         ? await end.readUnmetered(key)
         : expected?.fence === fence && expected;
-      if (unmetered) await recordUnmetered((operation) => operation(redis), [token], unmetered);
+      if (unmetered) await recordUnmetered(withClient(redis), [token], unmetered);
       if (!end) endUnknown(key, execution);
       else {
         const { readUnmetered: _read, ...reported } = end;

@@ -1,7 +1,7 @@
 import type { Child, FC } from 'hono/jsx';
 
 import { compact, counted, figure, sum } from '../../../base/core/format';
-import { currentTime } from '../../../base/core/time';
+import { currentTime, MINUTE_MS } from '../../../base/core/time';
 import type { QueueMinutes } from '../../../operations/monitoring/minutes';
 import { type Fields, oneOf } from '../forms';
 import { REFRESH_MS } from '../frame';
@@ -19,7 +19,6 @@ import { useView } from '../ui/view';
 const HOURS = ['1', '6', '24'] as const;
 const POINTS = 60;
 const HEIGHT = 144;
-const MINUTE_MS = 60_000;
 
 export const hoursOf = ({ hours = '1' }: Fields): number => Number(oneOf('hours', hours, HOURS));
 

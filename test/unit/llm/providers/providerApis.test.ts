@@ -1,5 +1,5 @@
+import { isProviderHost } from '../../../../src/llm/providers/lookup';
 import { recognizeApi } from '../../../../src/llm/providers/providerApis';
-import { isProviderHost } from '../../../../src/llm/providers/providerHosts';
 
 const post = (path: string) => recognizeApi('post', new URL(`https://user:secret@host${path}`));
 

@@ -4,8 +4,8 @@ import { readApiRequest } from '../../../../../../nodes/lib/metering/http/reques
 import { DEFAULTS } from '../../../../../../nodes/lib/metering/settings';
 import { loadPricing } from '../../../../../../src/llm/prices/pricing';
 import type { OwnPrices } from '../../../../../../src/llm/prices/tariffs';
+import { isProviderHost } from '../../../../../../src/llm/providers/lookup';
 import { type PaidApi, recognizeApi } from '../../../../../../src/llm/providers/providerApis';
-import { isProviderHost } from '../../../../../../src/llm/providers/providerHosts';
 import { chat, gemini, messages, responsesApi } from '../../../../../support/llm/billedResponses';
 
 /* The expected costs are derived from the published prices, independently of the pricing code. */
