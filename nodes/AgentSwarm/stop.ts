@@ -7,8 +7,9 @@ import { behaviourOf } from '../lib/forms/versions';
 
 /** Returns what the Stop Execution field means for this node. */
 export async function stopOf(context: IExecuteFunctions, isOn: boolean): Promise<Stop> {
-  if (!isOn || !behaviourOf(context.getNode()).cancelEndsExecution) return isOn;
-  return { spared: (await callsOf(context)).executions };
+  if (!isOn) return { kind: 'none' };
+  if (!behaviourOf(context.getNode()).cancelEndsExecution) return { kind: 'abort_requests' };
+  return { kind: 'end_executions', spared: (await callsOf(context)).executions };
 }
 
 /** Returns the output field for a stop, and warns if the execution may continue. */

@@ -1,6 +1,11 @@
 import { type Command, Option } from 'commander';
 
-import { cancelOneTask, END_EXECUTIONS, outlastTimestamps } from '../operations/actions/cancel';
+import {
+  cancelOneTask,
+  END_EXECUTIONS,
+  NO_STOP,
+  outlastTimestamps,
+} from '../operations/actions/cancel';
 import type { Operator } from '../operations/actions/operator';
 import { ValidationError } from '../base/core/errors';
 import { formatUsage, priceListWarning } from '../llm/costReports/format';
@@ -147,7 +152,7 @@ async function cancel(operator: Operator, key: string, flags: Flags) {
   const name = { key, ...interpretCancelName(flags) };
   const queueId = await operator.withRedis((redis) => queueToCancelIn(redis, name, flags));
   if (queueId === undefined) return undefined;
-  const stop = flags.stop ? END_EXECUTIONS : false;
+  const stop = flags.stop ? END_EXECUTIONS : NO_STOP;
   const result = await cancelOneTask(operator, { ...name, queueId }, stop, {
     isSingle: !flags.keyType,
   });

@@ -178,21 +178,24 @@ export interface JoinCondition extends GroupCounts {
   }[];
 }
 
+/** The facts of a closed group from which its join task is built. */
+interface JoinSource {
+  readonly group: string;
+  readonly spec: JoinSpec;
+  readonly condition: JoinCondition;
+  /** Unix time in ms. */
+  readonly closedAt: number;
+  readonly usage?: UsageReport | undefined;
+  readonly swarmUsage?: UsageReport | undefined;
+}
+
 /**
  * Builds the join task of a closed group. Every process builds the same message, except for the LLM usage, which can
  * still grow after the group has closed. The usage is therefore excluded from the deduplication fingerprint.
- *
- * @param closedAt Unix time in ms
  */
-export function joinMessage(
-  group: string,
-  join: JoinSpec,
-  { failures, ...counts }: JoinCondition,
-  queue: string,
-  closedAt: number,
-  usage?: UsageReport,
-  swarmUsage?: UsageReport,
-): Outgoing {
+export function joinMessage(queue: string, source: JoinSource): Outgoing {
+  const { group, spec: join, closedAt, usage, swarmUsage } = source;
+  const { failures, ...counts } = source.condition;
   const { nonce = '', intent, tenant, data, claims = claimsWithin(data) } = join;
   const { priority, traceparent, outer, parent, round, callbacks, client } = join;
   const key = joinKey({ group, nonce });

@@ -8,25 +8,22 @@ import { signerOf } from './signingKeys';
 
 const FINGERPRINT_DIGITS = 16;
 
+/** What a token says about its task, apart from the lease. */
+type TokenDetails = Pick<LiveToken, 'round' | 'rights' | 'isLast' | 'client' | 'tenant'>;
+
 export function tokenOf(
   queueId: string,
   lease: Lease,
   fingerprint: string,
-  round?: number,
-  rights?: LiveToken['rights'],
-  isLast?: boolean,
-  client?: string,
-  tenant?: LiveToken['tenant'],
+  details: TokenDetails = {},
 ): LiveToken {
   const { key, fence, since } = lease;
   const digits = fingerprint.slice(0, FINGERPRINT_DIGITS);
-  const details = { since, round, rights, isLast, client, tenant };
-  return { test: false, queueId, key, fence, fingerprint: digits, ...details };
+  return { test: false, queueId, key, fence, fingerprint: digits, since, ...details };
 }
 
-export function writeToken(...of: Parameters<typeof tokenOf>): string {
-  const { queueId, key, fence, fingerprint, since, round, rights, ...rest } = tokenOf(...of);
-  const { isLast, client, tenant } = rest;
+export function writeToken(token: LiveToken): string {
+  const { queueId, key, fence, fingerprint, since, round, rights, isLast, client, tenant } = token;
   const work = [queueId, key, fence, fingerprint, since, round || undefined, rights];
   const optional = [isLast, client, tenant && [tenant.name, Number(tenant.isFixed)]];
   while (optional.length > 0 && !optional.at(-1)) optional.pop();

@@ -64,8 +64,9 @@ export function joinPublisher(options: {
   joined(group: string, condition: JoinCondition): void;
 }): Deliver {
   const { redis, queue, publish, joined } = options;
-  return async ({ group, spec, condition, closedAt, usage, swarmUsage }, signal) => {
-    await publish(joinMessage(group, spec, condition, queue, closedAt, usage, swarmUsage), signal);
+  return async (closed, signal) => {
+    const { group, condition } = closed;
+    await publish(joinMessage(queue, closed), signal);
     await markJoinedScript.run(redis, redis.keys.groupKeys(group), {});
     joined(group, condition);
     return undefined;

@@ -20,13 +20,17 @@ import { cancelQueried } from '../../engine/tasks/cancel/cancelTask';
 import { ExecutionStops, type StopState } from '../../engine/tasks/cancel/stopRequests';
 import { type Operator, queueRequest, type Report } from './operator';
 
-/**
- * What happens to the executions of canceled tasks. They continue (false), lose their LLM requests (true, before node
- * version 4), or end, apart from those in `spared`.
- */
-export type Stop = boolean | { readonly spared: readonly string[] };
+/** What happens to the executions of canceled tasks. */
+export type Stop =
+  | { readonly kind: 'none' }
+  /** They only lose their LLM requests, as before node version 4. */
+  | { readonly kind: 'abort_requests' }
+  /** They end, apart from those whose IDs are in `spared`. */
+  | { readonly kind: 'end_executions'; readonly spared: readonly string[] };
 
-export const END_EXECUTIONS: Stop = { spared: [] };
+export const NO_STOP: Stop = { kind: 'none' };
+
+export const END_EXECUTIONS: Stop = { kind: 'end_executions', spared: [] };
 
 export type WithStop<T> = T & { readonly stop?: StopState };
 
@@ -36,9 +40,9 @@ export async function stopping<T extends object>(
   stop: Stop,
   cancel: (redis: RedisClient, options: CancelOptions) => Promise<T>,
 ): Promise<WithStop<T>> {
-  const executions = typeof stop === 'object' ? new ExecutionStops(stop.spared) : undefined;
+  const executions = stop.kind === 'end_executions' ? new ExecutionStops(stop.spared) : undefined;
   return await withRedis(async (redis) => {
-    const result = await cancel(redis, { stop: Boolean(stop), executions });
+    const result = await cancel(redis, { stop: stop.kind !== 'none', executions });
     const state = await executions?.confirm(redis);
     return { ...result, ...(state && { stop: state }) };
   });
@@ -72,7 +76,7 @@ export function cancelOneTask(
   const request = {
     ...queueRequest('cancel', task.queueId),
     keys: [task.key],
-    stop: Boolean(stop),
+    stop: stop.kind !== 'none',
   };
   return operator.perform(request, (report) =>
     stopping(operator, stop, async (redis, options) => {
@@ -105,7 +109,7 @@ export function cancelTasks(
   stop: Stop,
 ): Promise<WithStop<{ readonly count: number }>> {
   return operator.perform(
-    { ...queueRequest('cancel', queueId), keys, stop: Boolean(stop) },
+    { ...queueRequest('cancel', queueId), keys, stop: stop.kind !== 'none' },
     (report) =>
       stopping(operator, stop, async (redis, options) => {
         let count = 0;

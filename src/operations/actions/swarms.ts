@@ -28,7 +28,7 @@ export function cancelGroupAs(
   stop: Stop,
 ): Promise<WithStop<{ readonly canceled: boolean }>> {
   return operator.perform(
-    { act: 'cancel group', queue: '', group, stop: Boolean(stop) },
+    { act: 'cancel group', queue: '', group, stop: stop.kind !== 'none' },
     async (report) => {
       const result = await stopping(operator, stop, (redis, options) =>
         cancelGroup(redis, group, options),

@@ -2,7 +2,7 @@ import type { IDataObject } from 'n8n-workflow';
 
 import { type DeliveryItem, sha256, takeGroup, withRedis } from '../../../src';
 import { HEADER } from '../../../src/base/domain/names';
-import { writeToken } from '../../../src/base/redis/deliveryToken';
+import { tokenOf, writeToken } from '../../../src/base/redis/deliveryToken';
 import type { Task } from '../../support/nodes/nodeRunner';
 import { itemsOf } from '../../support/engine/engineClient';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
@@ -106,7 +106,7 @@ test("inheriting a tenant does not change a fan-out's hash, so the hash stays co
 test('children inherit the tenant from the item if the delivery token comes from release 1.1 and has no tenant', async () => {
   const { parents, run, tenantsOfChildren } = await startParents('upgraded', ['acme']);
   const { queueId, fingerprint, ...lease } = liveToken(parents[0] as DeliveryItem);
-  const token = writeToken(queueId, lease, fingerprint);
+  const token = writeToken(tokenOf(queueId, lease, fingerprint));
   const swarm = { delivery: (await world.signer()).signText(token) };
   await run(FAN_OUT, { items: [{ json: { tenant: 'acme', swarm } }] });
   expect(await tenantsOfChildren(1)).toEqual([['0', 'acme']]);

@@ -30,7 +30,7 @@ export const getOperation = itemOperation({
   fields: { ...targetFields, options: field.options(targetOptions) },
   prepare(run, withRedis) {
     const { context, reach } = run;
-    const target = readTarget(run, withRedis);
+    const target = readTarget(run, withRedis, 'read');
     const { detectsKeyType, namesWaits, returnsQueue } = behaviourOf(context.getNode());
     return async (index) => {
       const task = await target(index);

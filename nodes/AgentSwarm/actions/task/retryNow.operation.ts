@@ -7,7 +7,6 @@ import {
   retryTasks,
   type RetryVerdict,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../lib/executions/deliveryFinder';
 import { itemOperation } from '../../operation';
 import { field } from '../../../lib/forms/fields';
 import { behaviourOf } from '../../../lib/forms/versions';
@@ -27,7 +26,7 @@ export const retryNowOperation = itemOperation({
   fields,
   done: 'retried',
   prepare(run, withRedis) {
-    const target = readTarget(run, withRedis, tokenIn);
+    const target = readTarget(run, withRedis, 'change');
     const { returnsQueue } = behaviourOf(run.context.getNode());
     // Two items for the same task must not start two attempts.
     const retryOnce = memoize((queueId: string, key: string) =>

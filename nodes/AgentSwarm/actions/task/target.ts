@@ -98,18 +98,18 @@ export type TargetTask = Located & {
  * Returns a function that finds the task that an input item refers to. That function returns `'test'` if the item is
  * test data from the n8n editor, and so has no real task.
  *
- * @param read the function that verifies the item's delivery token (the signed value that identifies its task). The
- *   default suits read-only operations. Operations that change the task must pass the stricter function `tokenIn`,
- *   which treats every token in a manual test run as test data, so that the test cannot change a real task.
+ * @param access what the operation does with the task. For `change`, every delivery token in a manual test run counts as
+ *   test data, so that the test cannot change a real task.
  */
 export function readTarget(
   { context, values, finder, reach }: Run<TargetField>,
   withRedis: WithRedis,
-  read: typeof tokenIn = genuineToken,
+  access: 'read' | 'change',
 ): ForItem<TargetTask | 'test'> {
   const queueIdOf = queueIds(withRedis);
   const find = (query: NameQuery) => withRedis((redis) => locate(redis, query));
-  const isChange = read !== genuineToken;
+  const isChange = access === 'change';
+  const verifyToken = isChange ? tokenIn : genuineToken;
   const previous = readPrevious(context, withRedis, isChange);
   return async (index) => {
     const { task, queue, key, options } = values(index);
@@ -144,7 +144,7 @@ export function readTarget(
         'Choose By Key and enter the queue and the key that Task: Dispatch returned, or add the Delivery option.',
       );
     });
-    const token = await read(context, delivery, withRedis);
+    const token = await verifyToken(context, delivery, withRedis);
     return token.test ? 'test' : await find({ ...token, scope: { match: 'delivery' } });
   };
 }
@@ -160,7 +160,7 @@ export function readCancelTarget(
   withRedis: WithRedis,
 ): ForItem<TargetTask | CancelQuery | 'test'> {
   const { context, values, reach } = run;
-  const target = readTarget(run, withRedis, tokenIn);
+  const target = readTarget(run, withRedis, 'change');
   const [queueIdOf, previous, sentTasks] = [
     queueIds(withRedis),
     previousTaskReader(context),

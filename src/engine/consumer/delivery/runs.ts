@@ -6,7 +6,7 @@ import type { Loaded } from '../../../base/domain/task';
 import { clientOf } from '../../../base/messages/conversation';
 import { itemOf, tenantOfTask } from '../../../base/messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../../../base/domain/outcome';
-import { writeToken } from '../../../base/redis/deliveryToken';
+import { tokenOf, writeToken } from '../../../base/redis/deliveryToken';
 import type { Signer } from '../../../base/redis/signingKeys';
 import { grantsOf } from '../../../base/messages/grants';
 import type { TaskLeases } from '../../tasks/lifecycle/leases';
@@ -283,11 +283,14 @@ export class LeasedRun {
     const isLast = attemptInfo.attempt >= maxAttempts;
     const sign = () => {
       const rights = grantsOf(task.delivery.headers)?.concat(loaded.opens ?? []);
-      const { fingerprint, round } = task;
-      const client = clientOf(task);
-      const details = [round, rights, isLast, client, tenantOfTask(task)] as const;
-      const token = writeToken(ctx.queueId, lease, fingerprint, ...details);
-      return ctx.signer.signText(token);
+      const token = tokenOf(ctx.queueId, lease, task.fingerprint, {
+        round: task.round,
+        rights,
+        isLast,
+        client: clientOf(task),
+        tenant: tenantOfTask(task),
+      });
+      return ctx.signer.signText(writeToken(token));
     };
     const swarm = Object.assign(lazyDelivery(sign), {
       queue: topology.queue,

@@ -12,6 +12,7 @@ import {
   cancelOneTask,
   cancelTasks,
   END_EXECUTIONS,
+  NO_STOP,
   outlastTimestamps,
   type Stop,
   type WithStop,
@@ -55,7 +56,7 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
   </details>
 );
 
-export const stopIn = (form: Fields): Stop => form.stop !== undefined && END_EXECUTIONS;
+export const stopIn = (form: Fields): Stop => (form.stop === undefined ? NO_STOP : END_EXECUTIONS);
 
 export function cancelNotice({
   state,

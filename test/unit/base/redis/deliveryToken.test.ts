@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import { readToken, writeToken } from '../../../../src/base/redis/deliveryToken';
+import { readToken, tokenOf, writeToken } from '../../../../src/base/redis/deliveryToken';
 
 test('readToken decodes the fields that writeToken encoded in a delivery token', () => {
   fc.assert(
@@ -10,7 +10,7 @@ test('readToken decodes the fields that writeToken encoded in a delivery token',
       fc.maxSafeNat(),
       fc.stringMatching(/^[0-9a-f]{64}$/),
       (queueId, key, fence, fingerprint) => {
-        const token = readToken(writeToken(queueId, { key, fence }, fingerprint));
+        const token = readToken(writeToken(tokenOf(queueId, { key, fence }, fingerprint)));
         expect(token).toEqual({
           test: false,
           queueId,

@@ -52,11 +52,12 @@ test('the join task that follows a fan-out has a deterministic message, and belo
     outer: { group: 'above', nonce: '00c0ffee', index: 4, depth: 1 },
     parent: 'master',
   };
-  const write = () => joinMessage('g', plan, condition, 'research', Date.UTC(2026, 0, 1));
+  const closed = { group: 'g', spec: plan, condition, closedAt: Date.UTC(2026, 0, 1) };
+  const write = () => joinMessage('research', closed);
   const message = write();
   expect(write()).toEqual(message);
   const usage = { calls: 2, input_tokens: 9, cached_tokens: 0, output_tokens: 1, cost_usd: null };
-  const later = joinMessage('g', plan, condition, 'research', Date.UTC(2026, 0, 1), usage);
+  const later = joinMessage('research', { ...closed, usage });
   // An LLM request may report its usage after the group has closed. That must not change the key or fingerprint of the
   // join task (the task that follows the group), or it would count as a new task.
   expect(later.headers).toEqual(message.headers);

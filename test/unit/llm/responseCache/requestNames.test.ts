@@ -1,5 +1,5 @@
 import type { LiveToken } from '../../../../src/base/domain/task';
-import { readToken, writeToken } from '../../../../src/base/redis/deliveryToken';
+import { readToken, tokenOf, writeToken } from '../../../../src/base/redis/deliveryToken';
 import type { PromptMessage } from '../../../../src/llm/providers/promptMessages';
 import type { CurrentAttempt } from '../../../../src/llm/responseCache/attemptValues';
 import { nameRequest } from '../../../../src/llm/responseCache/requestNames';
@@ -20,7 +20,7 @@ const isoOf = (attempt: number) => new Date(timeOf(attempt)).toISOString();
 
 function deliveryOf(attempt: number, key = 'a'): string {
   const lease = { key, fence: (timeOf(attempt) - 10_000) * 1000, since: SINCE };
-  return `${writeToken('queue', lease, 'f')}.key.${String(attempt % 10).repeat(43)}`;
+  return `${writeToken(tokenOf('queue', lease, 'f'))}.key.${String(attempt % 10).repeat(43)}`;
 }
 const traceOf = (attempt: number) => `00-${'a'.repeat(32)}-${String(attempt).repeat(16)}-01`;
 

@@ -4,7 +4,11 @@ import type { DispatchRequest } from '../../../../../src/engine/dispatch/request
 import type { CancelQuery } from '../../../../../src/engine/tasks/cancel/cancelByName';
 import { KnownTasks } from '../../../../../src/engine/tasks/lookup/knownTasks';
 import { ANY_NAME } from '../../../../../src/engine/tasks/lookup/locate';
-import { cancelOneTask, outlastTimestamps } from '../../../../../src/operations/actions/cancel';
+import {
+  cancelOneTask,
+  NO_STOP,
+  outlastTimestamps,
+} from '../../../../../src/operations/actions/cancel';
 import { cancelAllAs } from '../../../../../src/operations/actions/cancelAll';
 import { Operator } from '../../../../../src/operations/actions/operator';
 import { pauseQueueAs, resumeQueueAs } from '../../../../../src/operations/actions/queues';
@@ -71,7 +75,7 @@ export async function cancelQueue(
       const result = await cancelOneTask(
         operator,
         { queueId, key, kinds: ANY_NAME, ...query },
-        false,
+        NO_STOP,
         how,
       );
       await outlastTimestamps(operator, queueId);

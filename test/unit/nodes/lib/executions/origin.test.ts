@@ -2,14 +2,14 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import type { DeliveryFinder } from '../../../../../nodes/lib/executions/deliveryFinder';
 import { readOrigin } from '../../../../../nodes/lib/executions/origin';
-import { writeToken } from '../../../../../src/base/redis/deliveryToken';
+import { tokenOf, writeToken } from '../../../../../src/base/redis/deliveryToken';
 
 /*
  * The origin is the scope in which Dispatch deduplicates identical tasks: one execution, one parent task, or all
  * executions (`event`).
  */
 
-const TOKEN = writeToken('queue', { key: 'parent', fence: 7, since: 5 }, 'f'.repeat(64));
+const TOKEN = writeToken(tokenOf('queue', { key: 'parent', fence: 7, since: 5 }, 'f'.repeat(64)));
 
 interface Given {
   /** Type of the trigger that started the execution. */

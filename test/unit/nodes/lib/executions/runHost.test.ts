@@ -1,10 +1,10 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { n8nRuns } from '../../../../../nodes/lib/executions/runHost';
-import { writeToken } from '../../../../../src/base/redis/deliveryToken';
+import { tokenOf, writeToken } from '../../../../../src/base/redis/deliveryToken';
 
 const itemOf = (key: string) => ({
-  json: { swarm: { delivery: writeToken('queue', { key, fence: 1, since: 1 }, 'f00d') } },
+  json: { swarm: { delivery: writeToken(tokenOf('queue', { key, fence: 1, since: 1 }, 'f00d')) } },
 });
 
 test.each([

@@ -8,9 +8,10 @@ import type {
 import { taskOutputsOf } from '../../../../../nodes/lib/executions/taskOutputs';
 import { deepObject } from '../../../../support/data/deepJson';
 import { requestOutput } from '../../../../../nodes/lib/n8nInternals/runData/lastOutput';
-import { writeToken } from '../../../../../src/base/redis/deliveryToken';
+import { tokenOf, writeToken } from '../../../../../src/base/redis/deliveryToken';
 
-const deliveryOf = (key: string) => writeToken('queue', { key, fence: 1 }, 'f'.repeat(64), 0, []);
+const deliveryOf = (key: string) =>
+  writeToken(tokenOf('queue', { key, fence: 1 }, 'f'.repeat(64), { round: 0, rights: [] }));
 const taskItem = (key: string) => ({ task_id: key, swarm: { delivery: deliveryOf(key) } });
 
 const item = (json: IDataObject, ...from: number[]): INodeExecutionData => ({
