@@ -92,7 +92,6 @@ export {
   type UsageOptions,
   usageSchema,
 } from './base/domain/rateLimits';
-export { withCounts } from './base/domain/reference';
 export { readRefusal, type Refusal } from './base/domain/refusal';
 export type { ProviderLimits } from './base/domain/reportedLimits';
 export type { TaskOutput } from './base/domain/result';
@@ -140,6 +139,7 @@ export type {
   WithoutRun,
   WorkflowName,
 } from './base/domain/task';
+export { withCounts } from './base/domain/taskBody';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './base/domain/usage';
 export { classifyError } from './base/failures/classify';
 export { reviewSchema } from './base/jsonSchema/dataSchema';
@@ -248,6 +248,7 @@ export {
 } from './engine/payloads/payloads';
 export { previewJson, previewMessage } from './engine/preview/preview';
 export { resumeQueue } from './engine/queues/controls';
+export { SHORTAGE_REMEDIES } from './engine/queues/overflowQueues';
 export {
   consumedQueues,
   howToMove,
@@ -256,7 +257,6 @@ export {
   queueIdOfQueue,
 } from './engine/queues/queues';
 export { describeSharing, otherWorkflows } from './engine/queues/queueWorkflows';
-export { SHORTAGE_REMEDIES } from './engine/queues/spillLanes';
 export {
   describeStartFailure,
   missingQueueExplainer,
@@ -333,9 +333,9 @@ export type {
   ModalityTokens,
   ModelRequest,
 } from './llm/providers/llmRequest';
+export { isProviderCredential, isProviderHost } from './llm/providers/lookup';
 export { type PromptMessage, textOfContent } from './llm/providers/promptMessages';
 export { type PaidApi, recognizeApi } from './llm/providers/providerApis';
-export { isProviderCredential, isProviderHost } from './llm/providers/lookup';
 export { readBilledOptions } from './llm/providers/providerRequest';
 export {
   LITELLM_COST_HEADER,

@@ -69,7 +69,6 @@ export {
   type RateLimitState,
   usageSchema,
 } from './base/domain/rateLimits';
-export { withCounts } from './base/domain/reference';
 export { readRefusal } from './base/domain/refusal';
 export type { ProviderLimits } from './base/domain/reportedLimits';
 export type { TaskOutput } from './base/domain/result';
@@ -93,6 +92,7 @@ export {
   type TaskName,
   type TaskTenant,
 } from './base/domain/task';
+export { withCounts } from './base/domain/taskBody';
 export { titleOf } from './base/domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
 export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './base/failures/classify';
@@ -201,6 +201,7 @@ export {
   type SampleSender,
   storeSamples,
 } from './engine/preview/samples';
+export { SHORTAGE_REMEDIES } from './engine/queues/overflowQueues';
 export {
   consumedQueues,
   howToMove,
@@ -213,7 +214,6 @@ export {
   otherWorkflows,
   workflowsConsuming,
 } from './engine/queues/queueWorkflows';
-export { SHORTAGE_REMEDIES } from './engine/queues/spillLanes';
 export {
   describeStartFailure,
   missingQueueExplainer,

@@ -16,7 +16,7 @@ import { claimFindings, redisFindings } from './doctor/redis';
 import { lostTaskFindings } from './doctor/lostTasks';
 import { queueFindings, taskCountFindings } from './doctor/queues';
 import { formatFindings } from './doctor/report';
-import { spillLaneFindings } from './doctor/spillLanes';
+import { spillLaneFindings } from './doctor/overflowQueues';
 import { usageFindings } from './doctor/usage';
 import {
   type Environment,

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 
 import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
-import { referenceSchema } from '../../src/base/domain/reference';
+import { referenceSchema } from '../../src/base/domain/taskBody';
 import { anchorsIn, fencedBlocks } from '../support/data/markdown';
 import { PAGES, textOf } from '../support/data/pages';
 import { INTERNALS } from '../../nodes/lib/n8nInternals/access/catalog';

@@ -1,5 +1,5 @@
 import type { ExecutionEnd, RunEnd } from './outcome';
-import type { Hop } from './reference';
+import type { Hop } from './taskBody';
 import type { UnmeteredChange } from './usage';
 import type { Json } from '../core/json';
 

@@ -104,7 +104,7 @@ export const HEADER = {
   client: 'x-swarm-client',
   /**
    * Set on a task that had to wait behind other tasks with the same tenant or idempotency key. The value is a
-   * one-element array that identifies that tenant or key: see `backlogGroup.ts`.
+   * one-element array that identifies that tenant or key: see `backlogKey.ts`.
    */
   backlog: 'x-swarm-backlog',
   /** Set on a task that a trigger republished before it started, so that it keeps its rank: see `rank.ts`. */

@@ -3,7 +3,7 @@ import type { GroupMembership } from './groups';
 import type { Delivery } from './message';
 import type { RunError, TaskOutcome } from './outcome';
 import type { Json } from '../core/json';
-import type { Reference } from './reference';
+import type { Reference } from './taskBody';
 
 /** One unit of work, read from a delivery. */
 export interface Task {

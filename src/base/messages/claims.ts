@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { ValidationError } from '../core/errors';
 import { truncate } from '../core/text';
-import type { Reference } from '../domain/reference';
+import type { Reference } from '../domain/taskBody';
 import { CLAIM_PREFIX, HEADER } from '../domain/names';
 
 const CLAIM = /^claim:([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})$/;

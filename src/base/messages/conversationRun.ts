@@ -8,9 +8,9 @@ import {
   readTraceparent,
 } from '../domain/message';
 import { HEADER, WIRE_VERSION } from '../domain/names';
-import { readHops, type Reference } from '../domain/reference';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
+import { readHops, type Reference } from '../domain/taskBody';
 import { claimsIn } from './claims';
 import { callbacksIn, foreignHeaders, originOf } from './decode';
 import { propertiesOf, type Unrouted } from './encode';

@@ -17,7 +17,7 @@ import {
   readReference,
   type Reference,
   withCleanNames,
-} from '../domain/reference';
+} from '../domain/taskBody';
 import { firstProblem } from '../core/validation';
 import { isObject, type JsonObject } from '../core/json';
 import { secondsToMs } from '../core/values/dates';

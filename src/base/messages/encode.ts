@@ -18,7 +18,7 @@ import { claimsIn, claimsNamed } from './claims';
 import { claimsWithin, ENDED, grantsHeader, withGrants } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
-import { fingerprint, type Hop, type Reference } from '../domain/reference';
+import { fingerprint, type Hop, type Reference } from '../domain/taskBody';
 import type { JsonObject } from '../core/json';
 import { nextOrder } from './sendOrder';
 

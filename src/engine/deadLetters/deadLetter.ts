@@ -7,7 +7,7 @@ import { decode, readNames } from '../../base/messages/decode';
 import type { Delivery } from '../../base/domain/message';
 import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../../base/domain/names';
 import { type BrokerSettings, messageSchema } from '../../base/domain/settings';
-import { MAX_KEY, normalize } from '../../base/domain/reference';
+import { MAX_KEY, normalize } from '../../base/domain/taskBody';
 import { isDeep } from '../../base/core/depth';
 import { isObject, type Json, type JsonObject } from '../../base/core/json';
 import { errorPatternOf } from '../../base/failures/errorPattern';

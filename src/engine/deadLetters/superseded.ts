@@ -1,7 +1,7 @@
 import { stringIn } from '../../base/core/fields';
 import { counted } from '../../base/core/format';
 import { HEADER } from '../../base/domain/names';
-import { fingerprint as fingerprintOf, readReference } from '../../base/domain/reference';
+import { fingerprint as fingerprintOf, readReference } from '../../base/domain/taskBody';
 import type { RedisClient } from '../../base/redis/client';
 import { hasFingerprint, readTask } from '../../base/redis/taskRecord';
 import type { DeadLetter, DeadLetterSummary } from './deadLetter';

@@ -9,12 +9,7 @@ import { HEADER } from '../../base/domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../../base/domain/settings';
 import { currentTime } from '../../base/core/time';
 import { describeIssue } from '../../base/core/validation';
-import {
-  fingerprint,
-  type Identity,
-  isTooEarly,
-  type Reference,
-} from '../../base/domain/reference';
+import { fingerprint, type Identity, isTooEarly, type Reference } from '../../base/domain/taskBody';
 import { isObject, type JsonObject } from '../../base/core/json';
 import { cleanText } from '../../base/core/values/text';
 import { truncate } from '../../base/core/text';

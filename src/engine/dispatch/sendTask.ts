@@ -7,7 +7,7 @@ import { checkData, type DataSchema } from '../../base/jsonSchema/dataSchema';
 import { type TaskDetails, taskMessage } from '../../base/messages/encode';
 import type { Outgoing, Publisher } from '../../base/domain/message';
 import type { JsonObject } from '../../base/core/json';
-import { type Reference, withCleanNames } from '../../base/domain/reference';
+import { type Reference, withCleanNames } from '../../base/domain/taskBody';
 import { claimsIn } from '../../base/messages/claims';
 import { nextOrder } from '../../base/messages/sendOrder';
 import {

@@ -2,7 +2,7 @@ import { RejectedError, ValidationError } from '../../base/core/errors';
 import { sha256 } from '../../base/core/sha256';
 import { dispatchSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
-import type { Hop } from '../../base/domain/reference';
+import type { Hop } from '../../base/domain/taskBody';
 import type { TaskName } from '../../base/domain/task';
 import type { JsonObject } from '../../base/core/json';
 import { truncate } from '../../base/core/text';

@@ -5,7 +5,7 @@ import { HEADER } from '../../base/domain/names';
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { type ConsumerSettings, maxLife } from '../../base/domain/settings';
 import type { Json } from '../../base/core/json';
-import type { Reference } from '../../base/domain/reference';
+import type { Reference } from '../../base/domain/taskBody';
 import type { Loaded, LoadPayloadResult, Task } from '../../base/domain/task';
 import { claimsIn, claimsNamed } from '../../base/messages/claims';
 import { completedData, markedClaims } from '../../base/messages/runData';

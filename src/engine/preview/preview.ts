@@ -15,7 +15,7 @@ import { TEST_TOKEN } from '../../base/redis/deliveryToken';
 import { conversationOf, isStandalone } from '../../base/messages/conversation';
 import { runMessage, toStoredMessage } from '../../base/messages/conversationRun';
 import { decode, itemOf } from '../../base/messages/decode';
-import type { Reference } from '../../base/domain/reference';
+import type { Reference } from '../../base/domain/taskBody';
 import { maxLanes } from '../consumer/session/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 import { batchKeyOf } from '../consumer/delivery/runs';

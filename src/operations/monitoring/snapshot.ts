@@ -34,7 +34,7 @@ import {
   spillLanesOf,
 } from '../../engine/queues/queues';
 import { type QueueState, readQueueState } from '../../engine/queues/queueState';
-import { readSpillLanes } from '../../engine/queues/spillLanes';
+import { readSpillLanes } from '../../engine/queues/overflowQueues';
 import { readStartFailures, type StartFailure } from '../../engine/queues/startFailures';
 import { workflowsOf } from '../../engine/queues/queueWorkflows';
 import { readQueueMinutes } from './minutes';

@@ -14,7 +14,7 @@ import { cleanText, isSameName } from '../../base/core/values/text';
 import { durationReader, readNumber } from '../../base/core/values/numbers';
 import { readTime } from '../../base/core/values/dates';
 import { truncate } from '../../base/core/text';
-import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../../base/domain/reference';
+import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../../base/domain/taskBody';
 import { readDelay, type ReadRequest } from '../../engine/dispatch/request';
 import { prepare, type Prepared } from '../../engine/dispatch/sendTask';
 import { claimsNamed } from '../../base/messages/claims';

@@ -5,7 +5,7 @@ import { browse } from '../../../src/engine/deadLetters/browse';
 import { fanOut } from '../../../src/engine/groups/fanOut';
 import { getGroup } from '../../../src/engine/groups/get';
 import { encodeToken } from '../../../src/base/messages/signature';
-import { fingerprint } from '../../../src/base/domain/reference';
+import { fingerprint } from '../../../src/base/domain/taskBody';
 import { checkToken } from '../../../src/base/redis/deliveryToken';
 import { loadPayload, storePayload } from '../../../src/engine/payloads/payloads';
 import { withPublisher } from '../../../src/base/rabbitmq/publisher';

@@ -1,6 +1,6 @@
 import type { Outgoing } from '../../../src/base/domain/message';
 import { HEADER } from '../../../src/base/domain/names';
-import { fingerprint } from '../../../src/base/domain/reference';
+import { fingerprint } from '../../../src/base/domain/taskBody';
 import { taskMessage } from '../../../src/base/messages/encode';
 import { QUEUE, type Message } from '../shared/simulatedBroker';
 

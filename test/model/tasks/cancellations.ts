@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import type { DeliveryItem } from '../../../src/base/domain/host';
 import { HEADER } from '../../../src/base/domain/names';
 import type { RunEnd } from '../../../src/base/domain/outcome';
-import { fingerprint } from '../../../src/base/domain/reference';
+import { fingerprint } from '../../../src/base/domain/taskBody';
 import { cancelAll } from '../../../src/engine/tasks/cancel/cancelAll';
 import { cancelByName } from '../../../src/engine/tasks/cancel/cancelByName';
 import { consumerEvents, event } from './events';

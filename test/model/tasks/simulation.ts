@@ -6,7 +6,7 @@ import { ValidationError } from '../../../src/base/core/errors';
 import { consumerSchema } from '../../../src/base/domain/settings';
 import type { DeliveryItem } from '../../../src/base/domain/host';
 import type { RunEnd } from '../../../src/base/domain/outcome';
-import { fingerprint } from '../../../src/base/domain/reference';
+import { fingerprint } from '../../../src/base/domain/taskBody';
 import { outputOf } from '../../support/engine/outputs';
 import {
   type NodeOutcome,

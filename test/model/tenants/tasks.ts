@@ -1,7 +1,7 @@
 import { createSecretKey } from 'node:crypto';
 
 import type { Outgoing } from '../../../src/base/domain/message';
-import { fingerprint } from '../../../src/base/domain/reference';
+import { fingerprint } from '../../../src/base/domain/taskBody';
 import { taskMessage } from '../../../src/base/messages/encode';
 import { signedMessage } from '../../../src/base/messages/signature';
 import { QUEUE, type Message } from '../shared/simulatedBroker';

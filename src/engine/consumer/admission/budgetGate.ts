@@ -6,7 +6,7 @@ import { textIn } from '../../../base/core/values/text';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RetryLater, RunResult, TaskOutcome } from '../../../base/domain/outcome';
 import type { Task } from '../../../base/domain/task';
-import { heldGroupOf } from '../../../base/messages/backlogGroup';
+import { heldGroupOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
 import { BudgetHolds, WHOLE_QUEUE } from '../../queues/budgetHolds';
 import { requestTrial } from '../../queues/controls';

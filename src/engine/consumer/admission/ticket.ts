@@ -3,7 +3,7 @@ import type { Rank } from '../../../base/domain/message';
 import { HEADER } from '../../../base/domain/names';
 import type { RunResult } from '../../../base/domain/outcome';
 import type { AcquireLeaseResult, Task } from '../../../base/domain/task';
-import { groupIn, isUrgent, keyGroupOf } from '../../../base/messages/backlogGroup';
+import { groupIn, isUrgent, keyGroupOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
 import type { Requeue, Spill } from './exits';
 import { type Demand, Entry } from './scheduler/entry';

@@ -1,7 +1,7 @@
 import type { Job } from '../../../base/core/jobs';
 import type { Task } from '../../../base/domain/task';
 import { healthSignalOf } from '../../../base/failures/classify';
-import { parentGroupOf } from '../../../base/messages/backlogGroup';
+import { parentGroupOf } from '../../../base/messages/backlogKey';
 import { type RedisClient, type WaitForRedis, withClient } from '../../../base/redis/client';
 import { ancestorsOfChild, nameInSwarm } from '../../../llm/spending/swarmLedger';
 import type { Holder } from '../../groups/slotDeadlock';

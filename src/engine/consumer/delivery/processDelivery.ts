@@ -5,7 +5,7 @@ import type { Ack, Delivery, DeliveryTag, Rank } from '../../../base/domain/mess
 import type { RunResult } from '../../../base/domain/outcome';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { SettleResult, Task } from '../../../base/domain/task';
-import { withGroup } from '../../../base/messages/backlogGroup';
+import { withGroup } from '../../../base/messages/backlogKey';
 import { decode } from '../../../base/messages/decode';
 import type { Ranks } from '../../../base/messages/rank';
 import type { TaskPayloads } from '../../payloads/taskPayloads';

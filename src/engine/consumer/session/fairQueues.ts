@@ -5,9 +5,9 @@ import { Alarm } from '../../../base/core/alarm';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import { isObject } from '../../../base/core/json';
 import { textIn } from '../../../base/core/values/text';
-import { normalize } from '../../../base/domain/reference';
+import { normalize } from '../../../base/domain/taskBody';
 import type { Task } from '../../../base/domain/task';
-import { isUrgent } from '../../../base/messages/backlogGroup';
+import { isUrgent } from '../../../base/messages/backlogKey';
 import { tenantOf } from '../../../base/messages/decode';
 
 /*

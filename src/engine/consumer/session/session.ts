@@ -8,6 +8,7 @@ import { ConsumerChannel, TRANSIT_MS } from '../../../base/rabbitmq/consumerChan
 import { MAX_CAPACITY } from '../admission/scheduler/overflow';
 import type { SessionChannel } from '../delivery/deliveries';
 import type { TenantRouter } from './fairQueues';
+import type { SpillLanesOptions } from './overflowQueues';
 import { maxUnackedFor } from './readAhead';
 import { Redeliveries } from './redeliveries';
 import {
@@ -18,7 +19,6 @@ import {
   openTaskLane,
   type SessionContext,
 } from './sources';
-import type { SpillLanesOptions } from './spillLanes';
 
 export interface SessionOptions {
   readonly ctx: SessionContext;

@@ -14,8 +14,8 @@ import type { AutoPrefetch } from './autoPrefetch';
 import type { ControlWatcher } from './controlWatcher';
 import { LanePoller, type TenantRouter } from './fairQueues';
 import type { HandBack } from './handBack';
+import { SpillLanes, type SpillLanesOptions } from './overflowQueues';
 import { ReadAhead } from './readAhead';
-import { SpillLanes, type SpillLanesOptions } from './spillLanes';
 
 /*
  * The queues from which a consumer takes tasks. It uses one of these sources:

@@ -10,8 +10,8 @@ import {
 } from '../../../engine/queues/controls';
 import { HOW_TO_RELEASE, wordingOfHolds } from '../../../engine/queues/holdWording';
 import { listNames } from '../../../engine/queues/missingTopology';
+import { SHORTAGE_REMEDIES } from '../../../engine/queues/overflowQueues';
 import { howToMove, listDeadLettersCommand } from '../../../engine/queues/queues';
-import { SHORTAGE_REMEDIES } from '../../../engine/queues/spillLanes';
 import { describeStartFailure } from '../../../engine/queues/startFailures';
 import { adviceFor, replayAdvice } from '../advice';
 import { type Counts, type QueueSnapshot, waitingIn } from '../snapshot';

@@ -2,8 +2,8 @@ import type { FC } from 'hono/jsx';
 
 import { currentTime } from '../../../base/core/time';
 import type { TaskAttempt } from '../../../engine/tasks/lookup/attempts';
-import { Grid, Spans, timeAxis } from './lane';
 import { spansOf } from './spans';
+import { Grid, Spans, timeAxis } from './track';
 
 interface AttemptsTimelineProps {
   readonly attempts: readonly TaskAttempt[];

@@ -11,9 +11,9 @@ import { LinkButton, Segments } from '../ui/controls';
 import { Icon } from '../ui/icons';
 import type { Params } from '../ui/links';
 import { fromNow } from '../ui/time';
-import { describeSpan, Grid, SpanLegend, Spans, type TimeAxis, timeAxis } from './lane';
 import { swarmLink } from './parts';
 import { contentOf, type RowContent, type RowContext, successorsOf } from './rows';
+import { describeSpan, Grid, SpanLegend, Spans, type TimeAxis, timeAxis } from './track';
 
 interface Line extends RowContent {
   readonly id: string;

@@ -1,7 +1,7 @@
 import { readCallbackSettings } from '../../../../src/engine/callbacks/urls';
 import { HEADER } from '../../../../src/base/domain/names';
 import type { RunEnd } from '../../../../src/base/domain/outcome';
-import { fingerprint } from '../../../../src/base/domain/reference';
+import { fingerprint } from '../../../../src/base/domain/taskBody';
 import { queueIdOfQueue } from '../../../../src/engine/queues/queues';
 import { withRedis, type WithRedis } from '../../../../src/base/redis/client';
 import { KnownTasks } from '../../../../src/engine/tasks/lookup/knownTasks';

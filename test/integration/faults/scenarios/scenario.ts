@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { fingerprint } from '../../../../src/base/domain/reference';
+import { fingerprint } from '../../../../src/base/domain/taskBody';
 import { conversationSchema } from '../../../../src/base/domain/settings';
 import { withRedisOf } from '../../../../src/base/redis/client';
 import { DEAD, replayed } from '../../../support/engine/deadLetters';

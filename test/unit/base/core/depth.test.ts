@@ -2,8 +2,8 @@ import { childrenOfList } from '../../../../nodes/AgentSwarm/actions/task/fanOut
 import type { JsonObject } from '../../../../src/base/core/json';
 import type { Delivery } from '../../../../src/base/domain/message';
 import { parseOutcome } from '../../../../src/base/domain/outcome';
-import { readReference, TASK_FIELDS } from '../../../../src/base/domain/reference';
 import { dispatchSchema, messageSchema } from '../../../../src/base/domain/settings';
+import { readReference, TASK_FIELDS } from '../../../../src/base/domain/taskBody';
 import { patchBody } from '../../../../src/base/messages/patchBody';
 import { readRequest } from '../../../../src/engine/dispatch/request';
 import { prepare } from '../../../../src/engine/dispatch/sendTask';

@@ -1,6 +1,6 @@
 import { decode } from '../../../../src/base/messages/decode';
 import type { Delivery, Headers } from '../../../../src/base/domain/message';
-import { fingerprint } from '../../../../src/base/domain/reference';
+import { fingerprint } from '../../../../src/base/domain/taskBody';
 import type { Task } from '../../../../src/base/domain/task';
 import { requeuedMessage } from '../../../../src/base/messages/encode';
 

@@ -9,7 +9,7 @@ import {
   type DispatchRequest,
   type Origin,
 } from '../../../../src/engine/dispatch/request';
-import { fingerprint, type Identity } from '../../../../src/base/domain/reference';
+import { fingerprint, type Identity } from '../../../../src/base/domain/taskBody';
 import type { JsonObject } from '../../../../src/base/core/json';
 
 const keyOf = (given: Partial<DispatchRequest>, origin: Origin = 'event', place = '0'): string => {

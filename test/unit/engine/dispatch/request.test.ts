@@ -1,5 +1,5 @@
 import { ValidationError } from '../../../../src/base/core/errors';
-import { referenceSchema } from '../../../../src/base/domain/reference';
+import { referenceSchema } from '../../../../src/base/domain/taskBody';
 import { readRequest, type DispatchRequest } from '../../../../src/engine/dispatch/request';
 
 const good: DispatchRequest = { to: { kind: 'queue', queue: 'work' }, intent: 'extract' };

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 
 import { MAX_REFERENCE_BYTES } from '../../../../src/base/domain/names';
-import { fingerprint } from '../../../../src/base/domain/reference';
 import { dispatchSchema } from '../../../../src/base/domain/settings';
+import { fingerprint } from '../../../../src/base/domain/taskBody';
 import { type DispatchRequest, readRequest } from '../../../../src/engine/dispatch/request';
 import { encodeBody, encodeWithoutData, prepare } from '../../../../src/engine/dispatch/sendTask';
 

@@ -8,7 +8,7 @@ import {
 } from '../../../../src/base/domain/groups';
 import { plainResult, resultOf } from '../../../../src/base/domain/outcome';
 import { type JoinCondition, joinMessage } from '../../../../src/base/messages/encode';
-import { fingerprint, type Reference } from '../../../../src/base/domain/reference';
+import { fingerprint, type Reference } from '../../../../src/base/domain/taskBody';
 import type { Json } from '../../../../src/base/core/json';
 
 const groupId = fc.string({ minLength: 1, maxLength: 60 });

@@ -16,7 +16,7 @@
  */
 import { getOrInsert } from '../../../../base/core/maps';
 import type { Rank } from '../../../../base/domain/message';
-import { deferredFrom } from '../../../../base/messages/backlogGroup';
+import { deferredFrom } from '../../../../base/messages/backlogKey';
 import type { Requeue, Spill } from '../exits';
 import { RENEWAL } from '../holdTimes';
 import { Deferrals } from './deferrals';

@@ -9,7 +9,7 @@ import {
   redisSchema,
 } from '../../../../../src/base/domain/settings';
 import { readChild, register } from '../../../../../src/engine/groups/children';
-import { fingerprint } from '../../../../../src/base/domain/reference';
+import { fingerprint } from '../../../../../src/base/domain/taskBody';
 import { getTask } from '../../../../../src';
 import { reportOutcome } from '../../../../../src/engine/tasks/outcomes/reportOutcome';
 import type { RedisClient } from '../../../../../src/base/redis/client';

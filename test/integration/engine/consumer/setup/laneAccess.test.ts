@@ -1,4 +1,4 @@
-import { spillLaneFindings } from '../../../../../src/cli/doctor/spillLanes';
+import { spillLaneFindings } from '../../../../../src/cli/doctor/overflowQueues';
 import { laneAccess } from '../../../../../src/engine/consumer/setup/laneAccess';
 import type { BrokerSettings } from '../../../../../src/base/domain/settings';
 import { checkAlertsNow } from '../../../../../src/operations/monitoring/monitor';

@@ -1,6 +1,6 @@
 import type { TaskAttempt } from '../../../../../src/engine/tasks/lookup/attempts';
-import { timeAxis } from '../../../../../src/server/dashboard/swarms/lane';
 import { spansOf } from '../../../../../src/server/dashboard/swarms/spans';
+import { timeAxis } from '../../../../../src/server/dashboard/swarms/track';
 
 const FAILED = { outcome: 'failed', startedAt: 2, endedAt: 4, retryDelayMs: 3 } as const;
 const waits = [

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { canonicalize } from 'json-canonicalize';
 
-import { fingerprint } from '../../../../src/base/domain/reference';
+import { fingerprint } from '../../../../src/base/domain/taskBody';
 
 /** Generates strings, including lone surrogates, which JSON can encode but UTF-8 cannot. */
 const text = fc.oneof(

@@ -1,7 +1,7 @@
 import { Alarm } from '../../../base/core/alarm';
 import { currentTime } from '../../../base/core/time';
 import type { Delivery } from '../../../base/domain/message';
-import { groupIn } from '../../../base/messages/backlogGroup';
+import { groupIn } from '../../../base/messages/backlogKey';
 import { placeIn, rankOf } from '../../../base/messages/rank';
 import type { SetAside } from '../../tasks/lifecycle/setAside';
 import type { Driver, LaneReader } from '../admission/driver';

@@ -1,12 +1,12 @@
 import type { EmitEvent, LaneShortage } from '../../../base/domain/events';
 import { laneOf } from '../../../base/domain/names';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
+import { type LaneRequest, lendSpillLanes, type Loan } from '../../queues/overflowQueues';
 import { rememberLanes } from '../../queues/queues';
-import { type LaneRequest, lendSpillLanes, type Loan } from '../../queues/spillLanes';
 import type { Lanes } from '../admission/driver';
 import type { TriggerJobs } from '../setup/jobTable';
 import type { LaneAccess } from '../setup/laneAccess';
-import { SpillLane, type SpillLaneOptions } from './spillLane';
+import { SpillLane, type SpillLaneOptions } from './overflowQueue';
 
 const RENEW_EVERY_MS = 5000;
 const LOAN_MS = 3 * RENEW_EVERY_MS;

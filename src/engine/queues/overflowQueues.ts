@@ -65,7 +65,7 @@ export async function readSpillLanes(redis: RedisClient, queueId: string): Promi
   return await lendSpillLanes(redis, queueId, []);
 }
 
-const lendSpillLanesScript = luaScript(__dirname, 'lendSpillLanes', {
+const lendSpillLanesScript = luaScript(__dirname, 'lendOverflowQueues', {
   keys: { loans: lua.key },
   args: {
     group: lua.optional(lua.text),

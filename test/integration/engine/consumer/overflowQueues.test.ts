@@ -1,4 +1,4 @@
-import { readSpillLanes } from '../../../../src/engine/queues/spillLanes';
+import { readSpillLanes } from '../../../../src/engine/queues/overflowQueues';
 import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
 import { getTask } from '../../../../src';
 import { HOUR_MS } from '../../../../src/base/core/time';
