@@ -16,7 +16,7 @@
  * Arguments: --messages 10000 --backlog 100000 --run 500 (ms per run) --rounds 3 --only <name> --json (print only the
  * result)
  */
-import { DEFAULT_SPILL_LANES } from '../src/base/domain/settings';
+import { DEFAULT_OVERFLOW_QUEUES } from '../src/base/domain/settings';
 import { median } from '../test/support/time/median';
 import { connectPlainBroker } from '../test/support/clients/plainRabbitmq';
 import { startRabbitMq } from '../test/support/servers/rabbitMq';
@@ -76,7 +76,7 @@ function backlogScenarios(bench: Bench): Record<string, () => Promise<object>> {
     backlog_tenth: () => oneBacklog(bench, backlog / 10, run, rounds),
     backlog: () => oneBacklog(bench, backlog, run, rounds),
     small_tenants: () => manyBacklogs(bench, messages, 5, run / 25),
-    many_backlogs: () => manyBacklogs(bench, DEFAULT_SPILL_LANES + 4, messages / 10, run / 5),
+    many_backlogs: () => manyBacklogs(bench, DEFAULT_OVERFLOW_QUEUES + 4, messages / 10, run / 5),
   };
 }
 

@@ -3,7 +3,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 import { fanOut, publisherOf, sha256 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
-import { nameOfExecution, placeOf } from '../lib/executions/origin';
+import { nameOfExecution, callSiteOf } from '../lib/executions/origin';
 import { brokerOf } from '../lib/forms/credentials';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
@@ -12,7 +12,7 @@ export function sender(
   context: IExecuteFunctions,
   guard: StopGuard,
 ): (group: PlannedGroup) => Promise<SentGroup> {
-  const place = placeOf(context);
+  const callSite = callSiteOf(context);
   // Derive the IDs of task groups from the execution rather than from its trigger event, so that a resumed execution
   // computes the same IDs and finds the groups that it has already sent.
   const origin = nameOfExecution(context);
@@ -28,7 +28,7 @@ export function sender(
     const isRetried = keepsData && !work.parent?.isLast;
     guard.signal.throwIfAborted();
     const { group_id: id } = await fanOut(
-      { ...work, publisher, origin, place: `${place} ${nth}` },
+      { ...work, publisher, origin, place: `${callSite} ${nth}` },
       {
         installation: context.getInstanceId(),
         asked,

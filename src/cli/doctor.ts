@@ -16,7 +16,7 @@ import { claimFindings, redisFindings } from './doctor/redis';
 import { lostTaskFindings } from './doctor/lostTasks';
 import { queueFindings, taskCountFindings } from './doctor/queues';
 import { formatFindings } from './doctor/report';
-import { spillLaneFindings } from './doctor/overflowQueues';
+import { overflowQueueFindings } from './doctor/overflowQueues';
 import { usageFindings } from './doctor/usage';
 import {
   type Environment,
@@ -110,7 +110,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
     const current = currentQueues(own);
     await runOnRedis('queue_tasks', 'Redis', (redis) => taskCountFindings(redis, snapshot));
     await runOnRedis('lost_tasks', 'RabbitMQ', (redis) => lostTaskFindings(broker, redis, own));
-    await run('spill_lanes', 'RabbitMQ', () => spillLaneFindings(broker, current));
+    await run('spill_lanes', 'RabbitMQ', () => overflowQueueFindings(broker, current));
     await runOnRedis('claim_ttl', 'RabbitMQ', (redis) => claimFindings(broker, redis, current));
   }
   const { n8nEnv = { env, source: 'environment variables' }, workers } = flags;

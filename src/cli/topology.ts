@@ -6,8 +6,8 @@ import { sha256 } from '../base/core/sha256';
 import type { Delays } from '../base/domain/names';
 import {
   consumerSchema,
-  DEFAULT_SPILL_LANES,
-  MAX_SPILL_LANES,
+  DEFAULT_OVERFLOW_QUEUES,
+  MAX_OVERFLOW_QUEUES,
   type TopologySettings,
 } from '../base/domain/settings';
 import { readSettings } from '../base/core/validation';
@@ -48,8 +48,8 @@ export function addTopologyCommand(program: Command, terminal: Terminal): void {
     .option('--fair-queues <count>', 'number of fair queues for each named queue', parseCount)
     .option(
       '--spill-lanes <count>',
-      `number of spill lanes, 0 to ${MAX_SPILL_LANES} (default: the trigger's setting)`,
-      parseSpillLanes,
+      `number of spill lanes, 0 to ${MAX_OVERFLOW_QUEUES} (default: the trigger's setting)`,
+      parseOverflowQueues,
     );
   withRedisFlags(command).action(async (queues: readonly string[], flags: Flags) => {
     const { format, vhost } = flags;
@@ -62,14 +62,14 @@ export function addTopologyCommand(program: Command, terminal: Terminal): void {
   });
 }
 
-function parseSpillLanes(text: string): number {
+function parseOverflowQueues(text: string): number {
   const count = parseNumber(text);
-  if (Number.isInteger(count) && count >= 0 && count <= MAX_SPILL_LANES) return count;
-  throw new InvalidArgumentError(`Use a whole number from 0 to ${MAX_SPILL_LANES}.`);
+  if (Number.isInteger(count) && count >= 0 && count <= MAX_OVERFLOW_QUEUES) return count;
+  throw new InvalidArgumentError(`Use a whole number from 0 to ${MAX_OVERFLOW_QUEUES}.`);
 }
 
 function namedTrigger(queue: string, flags: Flags): DeclaringTrigger {
-  const { fairQueues, spillLanes = DEFAULT_SPILL_LANES } = flags;
+  const { fairQueues, spillLanes = DEFAULT_OVERFLOW_QUEUES } = flags;
   const { topology, lanes } = readSettings(consumerSchema, {
     topology: { queue },
     lanes: fairQueues,
@@ -85,10 +85,10 @@ async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<Decl
   const queues = await withRedis(redisSettings(flags, env), registeredQueues);
   const triggers = currentQueues(queues).flatMap(({ vhost, consumer, lanes }) => {
     if (!consumer || vhost !== flags.vhost) return [];
-    // Triggers from older releases do not record how many overflow queues they have. Assume `DEFAULT_SPILL_LANES`,
+    // Triggers from older releases do not record how many overflow queues they have. Assume `DEFAULT_OVERFLOW_QUEUES`,
     // because they will need that many after an upgrade.
     // @compat 1.1.0 data
-    const { first = lanes, count = DEFAULT_SPILL_LANES } = consumer.spillLanes ?? {};
+    const { first = lanes, count = DEFAULT_OVERFLOW_QUEUES } = consumer.spillLanes ?? {};
     const wanted = first + (flags.spillLanes ?? count);
     return [{ topology: consumer.topology, lanes: Math.max(lanes, wanted) }];
   });

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 
 import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
-import { referenceSchema } from '../../src/base/domain/taskBody';
+import { taskBodySchema } from '../../src/base/domain/taskBody';
 import { anchorsIn, fencedBlocks } from '../support/data/markdown';
 import { PAGES, textOf } from '../support/data/pages';
 import { INTERNALS } from '../../nodes/lib/n8nInternals/access/catalog';
@@ -99,7 +99,7 @@ describe.each(PAGES)('in the document %s', (page) => {
     const tasks = blocks.filter((block) => 'task_id' in block && !isOutput(block));
     const inline = matchesIn(text, /`(\{"task_id".*?\})`/g).map((one) => JSON.parse(one) as object);
     for (const task of [...tasks, ...inline]) {
-      expect(referenceSchema.safeParse(task).error).toBeUndefined();
+      expect(taskBodySchema.safeParse(task).error).toBeUndefined();
     }
   });
 });

@@ -14,7 +14,7 @@ import {
   callingWorkflow,
 } from '../n8nInternals/otherExecutions/executionRecord';
 import type { DeliveryFinder } from './deliveryFinder';
-import { isTaskOrigin, nameOfCaller, nameOfExecution, placeOf, readOrigin } from './origin';
+import { isTaskOrigin, nameOfCaller, nameOfExecution, callSiteOf, readOrigin } from './origin';
 
 /* Tells the calls of a sub-workflow apart, in a way that a retry of the calling execution repeats. */
 
@@ -61,7 +61,7 @@ export async function countEarlier(
   return await numberOccurrence(redis, {
     execution: await outermostExecution(context),
     subject: `${context.getNode().id} ${subject}`,
-    id: `${placeOf(context)} ${item}`,
+    id: `${callSiteOf(context)} ${item}`,
   });
 }
 

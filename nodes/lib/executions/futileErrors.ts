@@ -7,8 +7,8 @@ import { kindOf, nodesAfter, targetsOf } from './workflowGraph';
 
 /* The errors that recur in every attempt until the workflow is changed. Most come from a trigger that was replaced. */
 
-/** Where a node is in the workflow of a task. A sub-node has the place of the node that it is attached to. */
-interface Place {
+/** Where a node is in the workflow of a task. A sub-node has the position of the node that it is attached to. */
+interface NodePosition {
   /** Whether the node receives the trigger's item. */
   readonly isFirst: boolean;
   /** Whether the node comes after a node of one of these kinds. */
@@ -20,7 +20,7 @@ interface FutileError {
   /** States the problem too, because it replaces n8n's message, whose advice does not fit a task. */
   readonly remedy: string;
   /** Whether a node is certain to fail in this way. */
-  isCertain?(node: INode, place: Place): boolean;
+  isCertain?(node: INode, position: NodePosition): boolean;
 }
 
 const FUTILE_ERRORS: readonly FutileError[] = [
@@ -84,7 +84,7 @@ export function describeFutileNodes(workflow: WorkflowGraph, trigger: string): s
   return workflow.nodes.flatMap((node) => {
     const [root = node.name] = targetsOf(workflow, node.name, false);
     if (node.disabled || !reached.has(root)) return [];
-    const place: Place = {
+    const position: NodePosition = {
       isFirst: first.includes(root),
       follows(...kinds) {
         const starts = workflow.nodes.filter((one) => kinds.includes(kindOf(one)));
@@ -94,7 +94,7 @@ export function describeFutileNodes(workflow: WorkflowGraph, trigger: string): s
         ).has(root);
       },
     };
-    const found = FUTILE_ERRORS.find((error) => error.isCertain?.(node, place));
+    const found = FUTILE_ERRORS.find((error) => error.isCertain?.(node, position));
     return found ? describeFutile(node.name, found.remedy) : [];
   });
 }

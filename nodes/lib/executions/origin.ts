@@ -163,7 +163,7 @@ function uniqueName({ resumeToken, firstOutput }: ExecutionIdentity, byId: strin
  * Identifies the call site of a dispatch within an execution: the node ID, the loop iteration and, in a sub-workflow,
  * its execution ID.
  */
-export function placeOf(
+export function callSiteOf(
   context: OriginContext & Pick<IExecuteFunctions, 'getWorkflowDataProxy'>,
 ): string {
   const pass = String(context.getWorkflowDataProxy(0).$runIndex ?? 0);

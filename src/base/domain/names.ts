@@ -231,7 +231,7 @@ export function returnQueueOf(queue: string): string {
  * Returns the name of a lane queue: a numbered queue to which the trigger moves tasks from `queue`. It serves as:
  *
  * - a fair queue, one of the queues that tenants are spread over and that the trigger reads in turn, or
- * - an overflow queue (`SpillLane`), which holds the waiting tasks of one tenant or idempotency key, or
+ * - an overflow queue, which holds the waiting tasks of one tenant or idempotency key, or
  * - the queue in which tasks wait if conversations are enabled and there are no fair queues.
  */
 export function laneOf(queue: string, lane: number): string {

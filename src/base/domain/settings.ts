@@ -49,9 +49,9 @@ export const MAX_DELAY_MS = 9 * DAY_MS;
  */
 export const TIMEOUT_MARGIN_MS = 5 * 60_000;
 
-/** The default number of overflow queues (`SpillLane`). Each holds the waiting tasks of one tenant or key. */
-export const DEFAULT_SPILL_LANES = 8;
-export const MAX_SPILL_LANES = 64;
+/** The default number of overflow queues. Each holds the waiting tasks of one tenant or key. */
+export const DEFAULT_OVERFLOW_QUEUES = 8;
+export const MAX_OVERFLOW_QUEUES = 64;
 
 /** AMQP short string: names of queues, exchanges and routing keys, up to 255 bytes. */
 export const shortString = z
@@ -230,7 +230,7 @@ export type ReadingSettings = z.infer<typeof readingSchema>;
 
 /** The complete settings of a trigger. */
 export const triggerSchema = readingSchema
-  .and(z.object({ spillLanes: integer(0, MAX_SPILL_LANES).default(DEFAULT_SPILL_LANES) }))
+  .and(z.object({ spillLanes: integer(0, MAX_OVERFLOW_QUEUES).default(DEFAULT_OVERFLOW_QUEUES) }))
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:

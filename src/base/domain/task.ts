@@ -3,12 +3,12 @@ import type { GroupMembership } from './groups';
 import type { Delivery } from './message';
 import type { RunError, TaskOutcome } from './outcome';
 import type { Json } from '../core/json';
-import type { Reference } from './taskBody';
+import type { TaskBody } from './taskBody';
 
 /** One unit of work, read from a delivery. */
 export interface Task {
   readonly delivery: Delivery;
-  readonly reference: Reference;
+  readonly reference: TaskBody;
   /** The AMQP message ID, or an empty string if there is none. */
   readonly messageId: string;
   /** The idempotency key: the `x-idempotency-key` header, else the body's `idempotency_key`, else `task_id`. */
@@ -227,7 +227,7 @@ export interface DeadLetterRecord {
 
 export interface Loaded {
   readonly kind: 'loaded';
-  readonly reference: Reference;
+  readonly reference: TaskBody;
   readonly payload?: Json | undefined;
   /** The payloads loaded from Redis, each with its remaining TTL in ms. */
   readonly claims: readonly { readonly claim: string; readonly leftMs: number }[];

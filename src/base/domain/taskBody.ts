@@ -47,7 +47,7 @@ const fields = z.looseObject({
  * The message that carries a task. Only `task_id` and `intent` are required, so that any producer in any language
  * can publish; unknown fields pass through untouched.
  */
-export const referenceSchema = fields.check(({ value, issues }) => {
+export const taskBodySchema = fields.check(({ value, issues }) => {
   // Detect a top-level `__proto__` field. zod has already made a shallow copy of the object, which turns such a field
   // into the copy's prototype.
   const isPlain = Object.getPrototypeOf(value) === Object.prototype;
@@ -55,15 +55,15 @@ export const referenceSchema = fields.check(({ value, issues }) => {
   if (message !== undefined) issues.push({ code: 'custom', message, input: value });
 });
 
-export type Reference = z.infer<typeof fields>;
+export type TaskBody = z.infer<typeof fields>;
 
 /** Validates a parsed message body as a task, tolerating common variations such as numeric IDs: see `normalize`. */
-export function readReference(json: unknown): z.ZodSafeParseResult<Reference> {
-  const result = referenceSchema.safeParse(json, { error: describeIssue });
+export function readTaskBody(json: unknown): z.ZodSafeParseResult<TaskBody> {
+  const result = taskBodySchema.safeParse(json, { error: describeIssue });
   // Normalise only after strict parsing has failed, so that well-formed messages stay on the fast path.
   return result.success || !isObject(json)
     ? result
-    : referenceSchema.safeParse(normalize(json), { error: describeIssue });
+    : taskBodySchema.safeParse(normalize(json), { error: describeIssue });
 }
 
 /** The task fields that users may set. */
@@ -105,7 +105,7 @@ export function withCounts(estimate: unknown): unknown {
  *
  * @compat 1.1.0 data
  */
-export function withCleanNames(reference: Reference): Reference {
+export function withCleanNames(reference: TaskBody): TaskBody {
   const intent = cleanText(reference.intent) || reference.intent;
   const tenant = reference.tenant && textIn(reference.tenant);
   if (intent === reference.intent && tenant === reference.tenant) return reference;
@@ -122,7 +122,7 @@ function toIsoTime(time: Json | undefined): Json | undefined {
 export const isTooEarly = (time: string): boolean => Date.parse(time) < Date.UTC(2000);
 
 /** Two tasks are the same work when these fields are equal; `task_id`, deadline and estimate do not matter. */
-export type Identity = Pick<Reference, 'intent' | 'ref' | 'tenant' | 'group_id' | 'data'>;
+export type Identity = Pick<TaskBody, 'intent' | 'ref' | 'tenant' | 'group_id' | 'data'>;
 
 /**
  * Returns the hex SHA-256 of the canonical JSON (RFC 8785) of intent, ref, tenant, group_id and data. Null fields are

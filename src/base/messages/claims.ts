@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { ValidationError } from '../core/errors';
 import { truncate } from '../core/text';
-import type { Reference } from '../domain/taskBody';
+import type { TaskBody } from '../domain/taskBody';
 import { CLAIM_PREFIX, HEADER } from '../domain/names';
 
 const CLAIM = /^claim:([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})$/;
@@ -41,7 +41,7 @@ export function claimId(claim: string): string {
 export function claimsNamed({
   ref,
   data_claim: data,
-}: Pick<Reference, 'ref' | 'data_claim'>): string[] {
+}: Pick<TaskBody, 'ref' | 'data_claim'>): string[] {
   return [ref, data].filter((one): one is string => typeof one === 'string' && looksLikeClaim(one));
 }
 

@@ -5,7 +5,7 @@ import type { Delivery, Headers } from '../domain/message';
 import { HEADER, readDelayQueue } from '../domain/names';
 import type { ConsumerSettings, ConversationSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
-import { MAX_KEY, type Reference } from '../domain/taskBody';
+import { MAX_KEY, type TaskBody } from '../domain/taskBody';
 import { joinedGroup } from './grants';
 import { valueAt } from './paths';
 import { isWaitLimitId } from './waitLimit';
@@ -58,7 +58,7 @@ export function isStandalone({ delivery, key, messageId, child }: Task): boolean
 /** Returns the chat ID of a message, or undefined if the message is not part of a conversation. */
 export function conversationOf(
   task: Task,
-  { data }: Reference,
+  { data }: TaskBody,
   { from }: ConversationSettings,
 ): string | undefined {
   const chat = isStandalone(task) ? undefined : valueAt(from, task.delivery, data ?? {});

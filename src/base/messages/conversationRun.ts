@@ -10,7 +10,7 @@ import {
 import { HEADER, WIRE_VERSION } from '../domain/names';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
-import { readHops, type Reference } from '../domain/taskBody';
+import { readHops, type TaskBody } from '../domain/taskBody';
 import { claimsIn } from './claims';
 import { callbacksIn, foreignHeaders, originOf } from './decode';
 import { propertiesOf, type Unrouted } from './encode';
@@ -26,7 +26,7 @@ import { claimOf, dataOf, entriesIn, type Entry, ORIGINAL, withPayloadMark } fro
  */
 export interface StoredMessage {
   /** The message body, with `data` inline even if it was sent as a stored payload. */
-  readonly reference: Reference;
+  readonly reference: TaskBody;
   /** Absent for a message without text, such as a voice note. */
   readonly text?: string | undefined;
   /** When the chat message was sent, as Unix time in ms. */
@@ -93,8 +93,8 @@ export function toStoredMessage(
   };
 }
 
-function readableReference(reference: Reference, entries: readonly Entry[]): Reference {
-  const whole = readable(reference as JsonObject, ENTRY_LEVELS) as Reference;
+function readableReference(reference: TaskBody, entries: readonly Entry[]): TaskBody {
+  const whole = readable(reference as JsonObject, ENTRY_LEVELS) as TaskBody;
   if (entries.length === 0) return whole;
   // `entries` is a batch of chat messages that another agent forwarded. Apply the JSON depth limit to each message
   // separately: the batch is later flattened, so its own levels of nesting should not count.

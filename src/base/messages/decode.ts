@@ -14,8 +14,8 @@ import {
   fingerprint,
   MAX_KEY,
   readHops,
-  readReference,
-  type Reference,
+  readTaskBody,
+  type TaskBody,
   withCleanNames,
 } from '../domain/taskBody';
 import { firstProblem } from '../core/validation';
@@ -105,7 +105,7 @@ const unreadable = (reason: Reason, message: string): Unreadable => ({
 const invalidKey = (problem: string): Unreadable =>
   unreadable('invalid_header', `${HEADER.idempotencyKey} ${problem}`);
 
-type ReadBody = { readonly kind: 'read'; readonly reference: Reference } | Unreadable;
+type ReadBody = { readonly kind: 'read'; readonly reference: TaskBody } | Unreadable;
 
 const HINT = 'to accept other formats, set Message Format in Agent Swarm Trigger to Any';
 
@@ -139,7 +139,7 @@ function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
 }
 
 function check(json: unknown): ReadBody {
-  const result = readReference(json);
+  const result = readTaskBody(json);
   if (result.success) return { kind: 'read', reference: result.data };
   const { field, problem } = firstProblem(result.error);
   const isTask = isObject(json) && 'task_id' in json && 'intent' in json;
@@ -173,7 +173,7 @@ export function readNames(headers: Headers): Names | undefined {
  * Stores a third-party message's task ID and intent in a header, so that retries and dead letters keep them even if the
  * AMQP property that they came from is lost.
  */
-function withNames(delivery: Delivery, { task_id, intent }: Reference): Delivery {
+function withNames(delivery: Delivery, { task_id, intent }: TaskBody): Delivery {
   const names = JSON.stringify({ task_id, intent });
   return { ...delivery, headers: { ...delivery.headers, [HEADER.names]: names } };
 }

@@ -18,7 +18,7 @@ import { claimsIn, claimsNamed } from './claims';
 import { claimsWithin, ENDED, grantsHeader, withGrants } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
-import { fingerprint, type Hop, type Reference } from '../domain/taskBody';
+import { fingerprint, type Hop, type TaskBody } from '../domain/taskBody';
 import type { JsonObject } from '../core/json';
 import { nextOrder } from './sendOrder';
 
@@ -41,7 +41,7 @@ export interface NewTask {
   /** Empty if the task goes directly to a queue. `routingKey` is then the queue name. */
   readonly exchange: string;
   readonly routingKey: string;
-  readonly reference: Reference;
+  readonly reference: TaskBody;
   /** The delay before delivery, in ms, or 0 for none. A delayed task is routed through the delay queues. */
   readonly delayMs: number;
   readonly headers: Headers;
@@ -200,7 +200,7 @@ export function joinMessage(queue: string, source: JoinSource): Outgoing {
   const { priority, traceparent, outer, parent, round, callbacks, client } = join;
   const key = joinKey({ group, nonce });
   const facts = { id: group, ...counts, failures };
-  const withFacts = (all: object): Reference => ({
+  const withFacts = (all: object): TaskBody => ({
     task_id: key,
     intent,
     tenant,

@@ -8,7 +8,7 @@ import { isForeign } from './decode';
 import type { Delivery } from '../domain/message';
 import { firstProblem } from '../core/validation';
 import { isObject, type Json, type JsonObject } from '../core/json';
-import { readReference } from '../domain/taskBody';
+import { readTaskBody } from '../domain/taskBody';
 
 /**
  * Applies a JSON Merge Patch (RFC 7396) to the body of a dead letter. A body that is not a JSON object is replaced.
@@ -29,7 +29,7 @@ export function patchBody(
     const { problem, hint } = unreadable;
     throw new ValidationError('Edit', `results in data that ${problem}`, hint);
   }
-  const result = readReference(json);
+  const result = readTaskBody(json);
   if (!result.success && !isData) {
     const { field, problem } = firstProblem(result.error);
     throw new ValidationError(

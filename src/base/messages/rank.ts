@@ -33,7 +33,7 @@ export const carriesRank = ({ headers }: Delivery): boolean =>
   HEADER.sendOrder in headers || HEADER.place in headers;
 
 export function rankOf(delivery: Delivery): Rank {
-  const known = delivery.rank ?? placeIn(delivery)?.rank;
+  const known = delivery.rank ?? rankStampIn(delivery)?.rank;
   if (known !== undefined) return known;
   const { headers, redelivered } = delivery;
   const order = orderIn(headers);
@@ -75,14 +75,16 @@ export class Ranks {
 }
 
 /** What a trigger writes into a message that it republishes before the task has started. Times are Unix time in ms. */
-export interface Place {
+export interface RankStamp {
   readonly rank: Rank;
   /** When the message last entered the task queue. */
   readonly queuedAt: number;
   readonly movedAt: number;
 }
 
-export function placeIn({ headers: { [HEADER.place]: header } }: Delivery): Place | undefined {
+export function rankStampIn({
+  headers: { [HEADER.place]: header },
+}: Delivery): RankStamp | undefined {
   if (!Array.isArray(header)) return undefined;
   const [rank, queuedAt, movedAt] = header as unknown[];
   const isValid =
@@ -93,12 +95,12 @@ export function placeIn({ headers: { [HEADER.place]: header } }: Delivery): Plac
   return isValid ? { rank, queuedAt, movedAt } : undefined;
 }
 
-export function withPlace(task: Task, { rank, queuedAt, movedAt }: Place): Task {
+export function withRankStamp(task: Task, { rank, queuedAt, movedAt }: RankStamp): Task {
   const { delivery } = task;
-  const place = [rank, Math.round(queuedAt), Math.round(movedAt)];
+  const stamp = [rank, Math.round(queuedAt), Math.round(movedAt)];
   return {
     ...task,
-    delivery: { ...delivery, headers: { ...delivery.headers, [HEADER.place]: place } },
+    delivery: { ...delivery, headers: { ...delivery.headers, [HEADER.place]: stamp } },
   };
 }
 
@@ -107,4 +109,4 @@ export function withPlace(task: Task, { rank, queuedAt, movedAt }: Place): Task 
  * that entered before then has been delivered.
  */
 export const queuedAtOf = ({ delivery, sentAt = 0 }: Task): number =>
-  Math.min(placeIn(delivery)?.queuedAt ?? sentAt, currentTime());
+  Math.min(rankStampIn(delivery)?.queuedAt ?? sentAt, currentTime());

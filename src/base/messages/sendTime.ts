@@ -3,7 +3,7 @@ import { HEADER } from '../domain/names';
 import type { Task } from '../domain/task';
 import { conversationHeaderOf } from './conversation';
 import { joinedGroup } from './grants';
-import { placeIn } from './rank';
+import { rankStampIn } from './rank';
 import { entriesIn } from './runData';
 import { orderIn, timeOfOrder } from './sendOrder';
 
@@ -32,7 +32,7 @@ export function sendTimeOf(task: Task): SendTime {
     );
     return { at: Math.max(firstSeen, ...times), precision: 'exact' };
   }
-  const latest = Math.min(receivedAt, placeIn(delivery)?.movedAt ?? Infinity);
+  const latest = Math.min(receivedAt, rankStampIn(delivery)?.movedAt ?? Infinity);
   const isStamped = Boolean(properties.timestamp);
   if (isStamped && firstSeen % 1000 !== 0)
     return { at: Math.min(firstSeen, latest), precision: 'exact' };

@@ -167,7 +167,7 @@ export class Keys {
   /**
    * Hash: assigns each overflow queue to the tenant or idempotency key whose tasks it holds. See `lendOverflowQueues.lua`.
    */
-  readonly spillLanes = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
+  readonly overflowQueues = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
   /** The keys of every conversation script. See `shared/conversation.lua`. */
   conversation(queueId: string, id: string) {
     const conversation = `${this.ofQueue(queueId)}:conversation:${id}`;

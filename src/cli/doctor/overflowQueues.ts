@@ -1,14 +1,15 @@
 import type { BrokerSettings } from '../../base/domain/settings';
 import { readQueueSnapshots } from '../../base/rabbitmq/brokerState';
 import { listNames } from '../../engine/queues/missingTopology';
-import { configuredSpillLanesOf, type RegisteredQueue } from '../../engine/queues/queues';
+import { configuredOverflowQueuesOf, type RegisteredQueue } from '../../engine/queues/queues';
 import { type Finding, Findings } from './findings';
 
 /**
- * Reports the spill lanes that a trigger will need but RabbitMQ lacks. This applies only to a trigger that has tenant
- * limits and may not create queues (Verify Only). Other triggers create spill lanes on demand or rarely need them.
+ * Reports the overflow queues that a trigger will need but RabbitMQ lacks. This applies only to a trigger that has
+ * tenant limits and may not create queues (Verify Only). Other triggers create overflow queues on demand or rarely need
+ * them.
  */
-export async function spillLaneFindings(
+export async function overflowQueueFindings(
   broker: BrokerSettings,
   registered: readonly RegisteredQueue[],
 ): Promise<Finding[]> {
@@ -17,7 +18,7 @@ export async function spillLaneFindings(
     const { queue, consumer, replacedBy } = one;
     const needsLanes = consumer?.topology.mode === 'verify' && consumer.hasTenantLimits;
     if (!needsLanes || replacedBy !== undefined) continue;
-    const lanes = configuredSpillLanesOf(one);
+    const lanes = configuredOverflowQueuesOf(one);
     const { queues, hidden } = await readQueueSnapshots(broker, lanes);
     const missing = lanes.filter((lane) => !queues.has(lane) && !hidden.has(lane));
     if (missing.length === 0) continue;

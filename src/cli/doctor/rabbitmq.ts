@@ -12,7 +12,7 @@ import {
   type QueueSettings,
   type Topology,
 } from '../../base/rabbitmq/managementApi';
-import { queuesOf, type RegisteredQueue, spillLanesOf } from '../../engine/queues/queues';
+import { queuesOf, type RegisteredQueue, overflowQueuesOf } from '../../engine/queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
 import { type Finding, Findings, type Level } from './findings';
@@ -257,7 +257,7 @@ function checkTopology(
   });
   const wanted = toDefinitions(triggers, vhost);
   // Overflow queues are optional, because a trigger redeclares them on demand.
-  const optional = new Set(registered.flatMap(spillLanesOf));
+  const optional = new Set(registered.flatMap(overflowQueuesOf));
   const needed = wanted.queues.filter(({ name }) => existing.has(name) || !optional.has(name));
   compare('Queue', needed, actual.queues, found);
   compare('Exchange', wanted.exchanges, actual.exchanges, found);

@@ -8,7 +8,7 @@ import {
 } from '../../base/core/errors';
 import { closeWithTimeout, sleep, withTimeout } from '../../base/core/timers';
 import type { Delays } from '../../base/domain/names';
-import { DEFAULT_SPILL_LANES } from '../../base/domain/settings';
+import { DEFAULT_OVERFLOW_QUEUES } from '../../base/domain/settings';
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import type { Share } from '../../base/core/sharedPool';
 import { Semaphore } from '../../base/core/semaphore';
@@ -224,23 +224,26 @@ export class Consumer {
     const { queue } = settings.topology;
     const queueId = settings.queueId || queueIdOf(cluster, broker.vhost, queue);
     if (signal.aborted) throw new ClosedError('closed');
-    this.lanes = router.lanes;
+    this.lanes = router.fairQueues;
     // Create `TopologyGuard` before checking the queues and exchanges. If that check fails in Verify Only mode, the
     // guard can then report which are missing.
     this.guard ??= this.createGuard(queueId);
-    const { delays, spillLanes, hasTaskLane } = await connection.aside(async (model) => {
+    const { delays, overflowQueues, hasTaskLane } = await connection.aside(async (model) => {
       const to = { model, connection, broker, redis: this.redis, settings, cluster, queueId };
-      const declared = await declareQueues(to, router.lanes, !!this.options.conversation);
+      const declared = await declareQueues(to, router.fairQueues, !!this.options.conversation);
       // Best effort: if removing the old bindings fails, it is retried the next time the trigger starts.
       if (!this.ctx) await this.removeOldBindings(to).catch(() => undefined);
-      if (this.lastStartFailed) await tryToConsume(model, queue, router.lanes);
+      if (this.lastStartFailed) await tryToConsume(model, queue, router.fairQueues);
       return declared;
     }, signal);
     // If the consumer has closed in the meantime, nothing would stop the components that are created below.
     if (signal.aborted) throw new ClosedError('closed');
     this.delays = delays;
     if (hasTaskLane) this.lanes = 1;
-    const lendable = { first: this.lanes, count: this.options.spillLanes ?? DEFAULT_SPILL_LANES };
+    const lendable = {
+      first: this.lanes,
+      count: this.options.spillLanes ?? DEFAULT_OVERFLOW_QUEUES,
+    };
     const onCreated = (lanes: number) => (this.lanes = lanes);
     const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
     // Load the pause and the budget holds before consuming, so that they apply from the first task after a restart.
@@ -254,8 +257,8 @@ export class Consumer {
         ctx,
         consumerTimeoutMs,
         router,
-        spillLanes: {
-          existing: spillLanes,
+        overflowQueues: {
+          existing: overflowQueues,
           count: lendable.count,
           access: laneAccess(connection, settings.topology, this.closing.signal, onCreated),
         },

@@ -45,7 +45,7 @@ export interface ConsumerStart {
   readonly settings: ConsumerSettings;
   /** How messages are grouped into conversations. If absent, each message is a separate task. */
   readonly conversation?: ConversationSettings | undefined;
-  /** How many overflow queues (`SpillLane`) the consumer may use, from 0 to 64. Defaults to `DEFAULT_SPILL_LANES`. */
+  /** How many overflow queues the consumer may use, from 0 to 64. Defaults to `DEFAULT_OVERFLOW_QUEUES`. */
   readonly spillLanes?: number | undefined;
   /** Whether Redis keeps a masked excerpt of each task's input, and a title taken from it. Off by default. */
   readonly storesInput?: boolean | undefined;

@@ -1,7 +1,7 @@
 import { stringIn } from '../../base/core/fields';
 import { counted } from '../../base/core/format';
 import { HEADER } from '../../base/domain/names';
-import { fingerprint as fingerprintOf, readReference } from '../../base/domain/taskBody';
+import { fingerprint as fingerprintOf, readTaskBody } from '../../base/domain/taskBody';
 import type { RedisClient } from '../../base/redis/client';
 import { hasFingerprint, readTask } from '../../base/redis/taskRecord';
 import type { DeadLetter, DeadLetterSummary } from './deadLetter';
@@ -35,7 +35,7 @@ export async function isSuperseded(
 
 /** Returns the fingerprint of a dead letter that was read for display, and therefore lacks its raw message. */
 export function shownFingerprint({ headers, body }: Partial<DeadLetter>): string | undefined {
-  const { data: reference } = readReference(body);
+  const { data: reference } = readTaskBody(body);
   return stringIn(headers?.[HEADER.fingerprint]) ?? (reference && fingerprintOf(reference));
 }
 

@@ -294,24 +294,23 @@ class Dispatch {
 
   /** Returns the value of `HEADER.sender`. */
   private async senderOf(index: number): Promise<string | undefined> {
-    const { place = '', node = place, sender, countEarlier } = this.work;
+    const { place: callSite = '', node = callSite, sender, countEarlier } = this.work;
     if (!sender) return undefined;
-    // In a sub-workflow, `place` contains the execution ID, which a retry does not repeat.
-    this.call ??= sha256(countEarlier ? `${node} ${await this.numberOf('call', 0)}` : place).slice(
-      0,
-      8,
-    );
+    // In a sub-workflow, the call site contains the execution ID, which a retry does not repeat.
+    this.call ??= sha256(
+      countEarlier ? `${node} ${await this.numberOf('call', 0)}` : callSite,
+    ).slice(0, 8);
     return `${await sender(index)}:${this.call}`;
   }
 
   /** Without Redis, returns a value that no other call has: running a task twice is better than dropping it. */
   private async numberOf(subject: string, index: number): Promise<number | string> {
-    const { countEarlier, place = '', redisWaitMs } = this.work;
+    const { countEarlier, place: callSite = '', redisWaitMs } = this.work;
     const withRedis = this.redisIfUp();
     const count = (redis: RedisClient) => Promise.resolve(countEarlier?.(redis, subject, index));
     const number = withRedis && (await withRedisIfFast(withRedis, count, redisWaitMs));
     if (withRedis && number === undefined) this.isRedisDown = true;
-    return number ?? `${place} ${index}`;
+    return number ?? `${callSite} ${index}`;
   }
 
   private async keysOf(
@@ -319,9 +318,9 @@ class Dispatch {
     origin: Origin,
     index: number,
   ): Promise<Pick<PreparedTask, 'key' | 'formerKey'>> {
-    const { place = '', node = place, mergeEqual, usedKeys } = this.work;
+    const { place: callSite = '', node = callSite, mergeEqual, usedKeys } = this.work;
     const keyFor = (asker: Origin) =>
-      idempotencyKey(request, fingerprint, asker, `${place} ${index}`);
+      idempotencyKey(request, fingerprint, asker, `${callSite} ${index}`);
     if (request.deduplicateBy !== 'content') return { key: keyFor(origin) };
     if (mergeEqual) {
       const { formerName } = origin === 'event' ? {} : origin;

@@ -9,7 +9,7 @@ import { HEADER } from '../../base/domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../../base/domain/settings';
 import { currentTime } from '../../base/core/time';
 import { describeIssue } from '../../base/core/validation';
-import { fingerprint, type Identity, isTooEarly, type Reference } from '../../base/domain/taskBody';
+import { fingerprint, type Identity, isTooEarly, type TaskBody } from '../../base/domain/taskBody';
 import { isObject, type JsonObject } from '../../base/core/json';
 import { cleanText } from '../../base/core/values/text';
 import { truncate } from '../../base/core/text';
@@ -101,7 +101,7 @@ export interface ReadRequest extends Pick<
   /** Empty when the task is sent directly to a queue. `routingKey` is then the queue's name. */
   readonly exchange: string;
   readonly routingKey: string;
-  readonly reference: Reference;
+  readonly reference: TaskBody;
   /** Delay before the task reaches its queue, or 0 for none. */
   readonly delayMs: number;
   readonly headers: UserHeaders;
@@ -341,16 +341,16 @@ export type Origin =
  * - A schedule or a user: the hash includes the execution, so a daily schedule gets a new key each day.
  *
  * A task without `ref` or `data` has too little content to identify it. If an external event dispatched such a task,
- * the key is the task ID. In the other two cases, `place` is added to the hash.
+ * the key is the task ID. In the other two cases, `callSite` is added to the hash.
  *
- * @param place the call site, such as item 3 of a particular node
+ * @param callSite for example, item 3 of a particular node
  * @throws ValidationError when `custom` has no value
  */
 export function idempotencyKey(
   request: Pick<ReadRequest, 'reference' | 'deduplicateBy' | 'customKey'>,
   requestFingerprint: string,
   origin: Origin,
-  place: string,
+  callSite: string,
 ): string {
   const { reference, deduplicateBy, customKey } = request;
   switch (deduplicateBy) {
@@ -359,7 +359,7 @@ export function idempotencyKey(
         return hasContent(reference) ? requestFingerprint : reference.task_id;
       }
       return sha256(
-        [requestFingerprint, origin.name, hasContent(reference) ? '' : place].join('\n'),
+        [requestFingerprint, origin.name, hasContent(reference) ? '' : callSite].join('\n'),
       );
     case 'task_id':
       return reference.task_id;

@@ -7,7 +7,7 @@ import { checkData, type DataSchema } from '../../base/jsonSchema/dataSchema';
 import { type TaskDetails, taskMessage } from '../../base/messages/encode';
 import type { Outgoing, Publisher } from '../../base/domain/message';
 import type { JsonObject } from '../../base/core/json';
-import { type Reference, withCleanNames } from '../../base/domain/taskBody';
+import { type TaskBody, withCleanNames } from '../../base/domain/taskBody';
 import { claimsIn } from '../../base/messages/claims';
 import { nextOrder } from '../../base/messages/sendOrder';
 import {
@@ -71,7 +71,7 @@ function withValidData(request: ReadRequest, dataSchema: DataSchema): ReadReques
  * @throws ValidationError when the data is too large for the message and there is no Redis, or too large for Redis
  */
 export function encodeBody(
-  reference: Reference,
+  reference: TaskBody,
   offloadAboveBytes: number,
   hasRedis: boolean,
 ): Pick<Prepared, 'body' | 'offload'> {
@@ -98,7 +98,7 @@ export function encodeBody(
   );
 }
 
-export function encodeWithoutData(reference: Reference, claim: string): Buffer {
+export function encodeWithoutData(reference: TaskBody, claim: string): Buffer {
   return Buffer.from(JSON.stringify({ ...reference, data: undefined, data_claim: claim }));
 }
 
@@ -284,7 +284,7 @@ function withoutStoredData(message: Outgoing): Outgoing | undefined {
   // data copied to Redis. The last payload reference in the headers points to that copy.
   if (message.body.length <= MAX_REFERENCE_BYTES) return undefined;
   const claim = claimsIn(message.headers).at(-1);
-  const reference = JSON.parse(message.body.toString()) as Reference;
+  const reference = JSON.parse(message.body.toString()) as TaskBody;
   if (claim === undefined || reference.data == null) return undefined;
   return { ...message, body: encodeWithoutData(reference, claim) };
 }

@@ -317,14 +317,14 @@ const planOf = (children: readonly Prepared[]): string =>
   sha256(children.map(({ request, fingerprint }) => `${request.routingKey} ${fingerprint}`).join());
 
 function groupIdOf(
-  { parent, place, groupId }: FanOutWork,
+  { parent, place: callSite, groupId }: FanOutWork,
   since: string | undefined,
   origin: Origin,
 ): string {
   const idOf = (...identity: readonly (string | undefined)[]) =>
     sha256(JSON.stringify(identity)).slice(0, ID_DIGITS);
-  if (parent) return idOf(parent.queueId, parent.key, since, place, groupId ?? '');
-  if (groupId === undefined) return origin === 'event' ? randomUUID() : idOf(origin.name, place);
+  if (parent) return idOf(parent.queueId, parent.key, since, callSite, groupId ?? '');
+  if (groupId === undefined) return origin === 'event' ? randomUUID() : idOf(origin.name, callSite);
   if (groupId !== '' && Buffer.byteLength(groupId) <= MAX_ID_BYTES) return groupId;
   throw new ValidationError(
     'Group ID',

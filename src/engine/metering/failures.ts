@@ -45,7 +45,7 @@ const NEVER_REACHED =
  * How long to block the rate limit when credit is exhausted and the provider gives no retry time. A successful probe
  * request ends the block early.
  */
-const CLOSED_MS = DAY_MS;
+const OUT_OF_CREDIT_BLOCK_MS = DAY_MS;
 
 export function failureOf(error: RunError): Failure {
   const { refusal, httpStatus, code = '', message: reason, retryAfterMs: ms } = error;
@@ -56,7 +56,12 @@ export function failureOf(error: RunError): Failure {
       return { kind: 'refused', ms, why: { reason, overloaded }, isRateLimit };
     }
     case 'closed':
-      return { kind: 'refused', ms: ms || CLOSED_MS, why: { reason }, isRateLimit: false };
+      return {
+        kind: 'refused',
+        ms: ms || OUT_OF_CREDIT_BLOCK_MS,
+        why: { reason },
+        isRateLimit: false,
+      };
     case 'non_retryable':
       return { kind: 'rejected' };
     case 'retryable':

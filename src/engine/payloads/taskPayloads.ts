@@ -5,7 +5,7 @@ import { HEADER } from '../../base/domain/names';
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { type ConsumerSettings, maxLife } from '../../base/domain/settings';
 import type { Json } from '../../base/core/json';
-import type { Reference } from '../../base/domain/taskBody';
+import type { TaskBody } from '../../base/domain/taskBody';
 import type { Loaded, LoadPayloadResult, Task } from '../../base/domain/task';
 import { claimsIn, claimsNamed } from '../../base/messages/claims';
 import { completedData, markedClaims } from '../../base/messages/runData';
@@ -71,7 +71,7 @@ function withPayloads(
   const { reference } = task;
   const valueOf = (claim: string | null | undefined) =>
     claims.find((one) => one.claim === claim)?.value;
-  const data = (valueOf(reference.data_claim) ?? reference.data) as Reference['data'];
+  const data = (valueOf(reference.data_claim) ?? reference.data) as TaskBody['data'];
   const payload = valueOf(reference.ref);
   const opens = claims.flatMap((one) => one.opens);
   const loaded = { kind: 'loaded', payload, claims, opens } as const;

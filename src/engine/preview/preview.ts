@@ -15,8 +15,8 @@ import { TEST_TOKEN } from '../../base/redis/deliveryToken';
 import { conversationOf, isStandalone } from '../../base/messages/conversation';
 import { runMessage, toStoredMessage } from '../../base/messages/conversationRun';
 import { decode, itemOf } from '../../base/messages/decode';
-import type { Reference } from '../../base/domain/taskBody';
-import { maxLanes } from '../consumer/session/fairQueues';
+import type { TaskBody } from '../../base/domain/taskBody';
+import { maxFairQueues } from '../consumer/session/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 import { batchKeyOf } from '../consumer/delivery/runs';
 
@@ -43,7 +43,7 @@ export async function previewMessage(
   const connection = await BrokerConnection.open(broker, 'test', 'fail_fast');
   try {
     // With conversations enabled, tasks wait in the lane queue `<queue>.lane.0`, so read at least that lane queue.
-    const lanes = Math.max(maxLanes(settings), settings.conversation ? 1 : 0);
+    const lanes = Math.max(maxFairQueues(settings), settings.conversation ? 1 : 0);
     const came = await firstDelivery(connection, broker, queue, lanes, signal);
     const delivery = await withRedis(redis, (open) => signerOf(open).verified(came));
     return await previewDelivery(delivery, redis, settings, badMessage, onUnmatched);
@@ -170,7 +170,7 @@ function runOf(
   return {
     ...task,
     delivery: { ...delivery, body, headers, properties },
-    reference: JSON.parse(body.toString()) as Reference,
+    reference: JSON.parse(body.toString()) as TaskBody,
   };
 }
 

@@ -4,12 +4,12 @@ import { luaScript, pairsOf } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
 
 /**
- * The state of a task queue's overflow queues (`SpillLane` in identifiers). Each holds the waiting tasks of one tenant
+ * The state of a task queue's overflow queues. Each holds the waiting tasks of one tenant
  * or idempotency key.
  */
-export interface SpillLaneState {
+export interface OverflowQueueState {
   /** The owner (a tenant or idempotency key) of each recently used overflow queue, by queue index. '' means free. */
-  readonly groups: ReadonlyMap<number, string>;
+  readonly backlogs: ReadonlyMap<number, string>;
   /** Why no overflow queue could be assigned. Only set if that happened within the last two minutes. */
   readonly shortage: LaneShortage | undefined;
 }
@@ -25,13 +25,13 @@ export const SHORTAGE_REMEDIES: Readonly<Record<LaneShortage, string>> = {
 
 export interface Loan {
   readonly lane: number;
-  readonly group: string;
-  /** How much longer the overflow queue stays assigned to `group` (a tenant or idempotency key), in ms. */
+  readonly backlogKey: string;
+  /** How much longer the overflow queue stays assigned to `backlogKey` (a tenant or idempotency key), in ms. */
   readonly ms: number;
 }
 
-export interface LaneRequest {
-  readonly group: string;
+export interface LoanRequest {
+  readonly backlogKey: string;
   /** The overflow queues to choose from: `count` queues, starting at index `first`. */
   readonly first: number;
   readonly count: number;
@@ -41,39 +41,42 @@ export interface LaneRequest {
 }
 
 /**
- * Updates which tenant or idempotency key each overflow queue (`SpillLane`) is assigned to. Idempotent.
+ * Updates which tenant or idempotency key each overflow queue is assigned to. Idempotent.
  *
  * @param loans existing assignments to renew or shorten
  * @param request asks for a free overflow queue for the waiting tasks of one tenant or idempotency key
  */
-export async function lendSpillLanes(
+export async function lendOverflowQueues(
   redis: RedisClient,
   queueId: string,
   loans: readonly Loan[],
-  request?: LaneRequest,
-): Promise<SpillLaneState> {
-  const keys = { loans: redis.keys.spillLanes(queueId) };
-  const reply = await lendSpillLanesScript.run(redis, keys, { ...request, loans });
-  const { shortage: recorded, ...groups } = Object.fromEntries(pairsOf(reply));
+  request?: LoanRequest,
+): Promise<OverflowQueueState> {
+  const keys = { loans: redis.keys.overflowQueues(queueId) };
+  const reply = await lendOverflowQueuesScript.run(redis, keys, { ...request, loans });
+  const { shortage: recorded, ...backlogs } = Object.fromEntries(pairsOf(reply));
   return {
-    groups: new Map(Object.entries(groups).map(([lane, owner]) => [Number(lane), owner])),
+    backlogs: new Map(Object.entries(backlogs).map(([lane, owner]) => [Number(lane), owner])),
     shortage: recorded ? (recorded as LaneShortage) : undefined,
   };
 }
 
-export async function readSpillLanes(redis: RedisClient, queueId: string): Promise<SpillLaneState> {
-  return await lendSpillLanes(redis, queueId, []);
+export async function readOverflowQueues(
+  redis: RedisClient,
+  queueId: string,
+): Promise<OverflowQueueState> {
+  return await lendOverflowQueues(redis, queueId, []);
 }
 
-const lendSpillLanesScript = luaScript(__dirname, 'lendOverflowQueues', {
+const lendOverflowQueuesScript = luaScript(__dirname, 'lendOverflowQueues', {
   keys: { loans: lua.key },
   args: {
-    group: lua.optional(lua.text),
+    backlogKey: lua.optional(lua.text),
     first: lua.optional(lua.number),
     count: lua.optional(lua.number),
     ms: lua.optional(lua.number),
     shortage: lua.optional(lua.choice<LaneShortage>()),
-    loans: lua.list({ lane: lua.numeral, group: lua.text, ms: lua.number }),
+    loans: lua.list({ lane: lua.numeral, backlogKey: lua.text, ms: lua.number }),
   },
   reply: lua.reply<string[]>(),
 });

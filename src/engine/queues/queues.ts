@@ -51,7 +51,7 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly hasConversations?: boolean | undefined;
   readonly runsResends?: boolean | undefined;
   /**
-   * Which lane queues (`<queue>.lane.<n>`) may serve as overflow queues (`SpillLane`) for waiting tasks. Absent if an
+   * Which lane queues (`<queue>.lane.<n>`) may serve as overflow queues for waiting tasks. Absent if an
    * older version wrote the record.
    */
   readonly spillLanes?: LaneRange | undefined;
@@ -335,14 +335,14 @@ export function queuesOf(known: RegisteredQueue): {
   return { dead: deadQueueBehind(known), work: [queue, ...lanesOfQueue] };
 }
 
-/** Returns the names of a task queue's overflow queues (`spillLanes`) that may hold tasks. */
-export function spillLanesOf(known: RegisteredQueue): readonly string[] {
+/** Returns the names of a task queue's overflow queues that may hold tasks. */
+export function overflowQueuesOf(known: RegisteredQueue): readonly string[] {
   const [, ...lanes] = queuesOf(known).work;
   return lanes.slice(known.consumer?.spillLanes?.first ?? lanes.length);
 }
 
 /** Returns the names of the overflow queues that the trigger is configured to use, whether or not they exist. */
-export function configuredSpillLanesOf({ queue, consumer }: RegisteredQueue): string[] {
+export function configuredOverflowQueuesOf({ queue, consumer }: RegisteredQueue): string[] {
   const { first = 0, count = 0 } = consumer?.spillLanes ?? {};
   return Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
 }

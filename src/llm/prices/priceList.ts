@@ -131,15 +131,15 @@ export interface Endpoint {
   readonly address?: string | undefined;
 }
 
-const CLOSED =
+const PROPRIETARY =
   /^(gpt-(?!oss)|o\d|text-embedding-(3|ada)|claude-|gemini-|grok-|deepseek-(chat|reasoner)$)/;
 
 /** Strips the vendor prefix that gateways add to model names, as in `openai/gpt-5`. */
 const withoutMaker = (name: string) => name.slice(name.lastIndexOf('/') + 1);
 
 /** Whether a model is proprietary. Only its vendor serves it, so its price is the same behind any gateway. */
-export const isClosedModel = (name: string): boolean =>
-  CLOSED.test(withoutMaker(name.toLowerCase()));
+export const isProprietaryModel = (name: string): boolean =>
+  PROPRIETARY.test(withoutMaker(name.toLowerCase()));
 
 /**
  * Looks up a model in the price lists, and in the supplement if none of them matches.
@@ -172,7 +172,7 @@ function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry |
   const listed = listedProviderOf(list, endpoint);
   const suffixes = providerAtHost(hostOf(endpoint.address))?.omittedSuffixes;
   if (listed) return firstIn(spellings(name, suffixes), (each) => entryOf(list, listed, each));
-  if (endpoint.provider !== COMPATIBLE || !isClosedModel(name)) return undefined;
+  if (endpoint.provider !== COMPATIBLE || !isProprietaryModel(name)) return undefined;
   const maker = makerOf(list, withoutMaker(name));
   return maker && entryOf(list, maker, withoutMaker(name));
 }
@@ -221,7 +221,7 @@ export function endpointNamed(model: string, provider = ''): Endpoint {
   if (listed) {
     return { provider: providerOfPriceListId(listed.id)?.name ?? listed.id };
   }
-  return { provider: isClosedModel(name) ? COMPATIBLE : given || 'unknown' };
+  return { provider: isProprietaryModel(name) ? COMPATIBLE : given || 'unknown' };
 }
 
 /** Removes the `models/` prefix that Gemini's API adds to model names. */

@@ -10,7 +10,13 @@ import { PROVIDERS } from '../providers/table';
 import { readAlias, storeAlias } from './aliases';
 import { baseRatesOf } from './bill';
 import { Gateway } from './gateways';
-import { bundledList, findEntry, isClosedModel, type ListEntry, type PriceList } from './priceList';
+import {
+  bundledList,
+  findEntry,
+  isProprietaryModel,
+  type ListEntry,
+  type PriceList,
+} from './priceList';
 import { type RateConditions, tierOf } from './rates';
 import { priceListsInUse } from './storedPriceList';
 import { listedTariff, type OwnPrices, ownTariff, type PricedModel, type Tariff } from './tariffs';
@@ -271,7 +277,7 @@ class ModelPricing implements Pricing {
   /** Returns the factor by which the gateway's charge may exceed the list price. */
   private markupOf(model: string): number {
     if (this.options.ownPrices) return 1;
-    const router = isClosedModel(model) ? undefined : this.providerOf(model)?.router;
+    const router = isProprietaryModel(model) ? undefined : this.providerOf(model)?.router;
     const seen = this.knowledge.gateway?.markupOf(model) ?? 1;
     return Math.max(seen, router?.dearestHostFactor ?? 1);
   }

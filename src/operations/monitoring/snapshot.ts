@@ -25,16 +25,16 @@ import { type QueuePause, readPause } from '../../engine/queues/controls';
 import { type MissingTopology, readMissingTopology } from '../../engine/queues/missingTopology';
 import { type KnownOutage, readOutage } from '../../engine/queues/outage';
 import {
-  configuredSpillLanesOf,
+  configuredOverflowQueuesOf,
   currentQueues,
   queuesOf,
   queuesOfCluster,
   registeredQueues,
   type RegisteredQueue,
-  spillLanesOf,
+  overflowQueuesOf,
 } from '../../engine/queues/queues';
 import { type QueueState, readQueueState } from '../../engine/queues/queueState';
-import { readSpillLanes } from '../../engine/queues/overflowQueues';
+import { readOverflowQueues } from '../../engine/queues/overflowQueues';
 import { readStartFailures, type StartFailure } from '../../engine/queues/startFailures';
 import { workflowsOf } from '../../engine/queues/queueWorkflows';
 import { readQueueMinutes } from './minutes';
@@ -72,9 +72,9 @@ export interface QueueSnapshot extends Pick<
    */
   readonly spilled?: number | undefined;
   /** Why waiting tasks could not be moved to an overflow queue. Set only if that happened in the last two minutes. */
-  readonly laneShortage?: LaneShortage | undefined;
-  /** Name of the first overflow queue that RabbitMQ lacks. Set if `laneShortage` is `not_declared`. */
-  readonly missingLane?: string | undefined;
+  readonly overflowShortage?: LaneShortage | undefined;
+  /** Name of the first overflow queue that RabbitMQ lacks. Set if `overflowShortage` is `not_declared`. */
+  readonly missingOverflowQueue?: string | undefined;
   readonly consumers?: number | undefined;
   /**
    * Live state from Redis: the numbers of running, retrying and held-back tasks, and any streak of failed executions.
@@ -234,7 +234,7 @@ export async function collectSnapshot(
   const { registered, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const names = [
     ...registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]),
-    ...registered.flatMap(wantedLanesOf),
+    ...registered.flatMap(wantedOverflowQueuesOf),
   ];
   const [rabbitmq, management] = await Promise.all([
     broker
@@ -268,7 +268,7 @@ export async function collectSnapshot(
       const own = known?.queues.get(queue);
       const depth = own && {
         ready: readyIn(work),
-        spilled: readyIn(spillLanesOf(one)),
+        spilled: readyIn(overflowQueuesOf(one)),
         consumers: own.consumers,
       };
       // Pick the fields explicitly to leave out the trigger's settings, because `top --json` prints the whole snapshot.
@@ -279,7 +279,7 @@ export async function collectSnapshot(
         replacedBy,
         ...recorded,
         ...depth,
-        missingLane: wantedLanesOf(one).find(
+        missingOverflowQueue: wantedOverflowQueuesOf(one).find(
           (name) => known && !known.queues.has(name) && !known.hidden.has(name),
         ),
         inFlight: management?.ok
@@ -335,8 +335,8 @@ const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: t
  * Returns the names of the overflow queues that a trigger is configured to use. The list is empty unless the trigger
  * has reported that an overflow queue is missing or forbidden.
  */
-const wantedLanesOf = (known: KnownQueue): string[] =>
-  known.recorded.laneShortage === 'not_declared' ? configuredSpillLanesOf(known) : [];
+const wantedOverflowQueuesOf = (known: KnownQueue): string[] =>
+  known.recorded.overflowShortage === 'not_declared' ? configuredOverflowQueuesOf(known) : [];
 
 /**
  * Estimates the age of the oldest waiting task, in seconds. The estimate is based on delivered messages, so it needs a
@@ -443,11 +443,11 @@ async function readQueue(redis: RedisClient, queueId: string) {
     readBudgetHolds(redis, queueId),
     readQueueState(redis, queueId),
     readMissingTopology(redis, queueId),
-    readSpillLanes(redis, queueId),
+    readOverflowQueues(redis, queueId),
     readPause(redis, queueId),
     readQueueMinutes(redis, queueId, 60),
   ]);
-  const derived = { laneShortage: lanes.shortage, doneLastHour: sum(hour.done) };
+  const derived = { overflowShortage: lanes.shortage, doneLastHour: sum(hour.done) };
   return { counts, workflows, outage, holds, paused, now, missing, ...derived };
 }
 

@@ -14,7 +14,7 @@ import { cleanText, isSameName } from '../../base/core/values/text';
 import { durationReader, readNumber } from '../../base/core/values/numbers';
 import { readTime } from '../../base/core/values/dates';
 import { truncate } from '../../base/core/text';
-import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../../base/domain/taskBody';
+import { isTooEarly, MAX_KEY, readTaskBody, TASK_FIELDS } from '../../base/domain/taskBody';
 import { readDelay, type ReadRequest } from '../../engine/dispatch/request';
 import { prepare, type Prepared } from '../../engine/dispatch/sendTask';
 import { claimsNamed } from '../../base/messages/claims';
@@ -64,7 +64,7 @@ export function readTask(given: Json, options: TaskOptions): PreparedTask {
   const key = orNothing(given.idempotency_key) ?? name;
   const fields = tenant === undefined ? sent : withTenant(sent, tenant);
   const task = { ...fields, task_id: orNothing(given.task_id) ?? key ?? randomUUID() };
-  const read = readReference(key === undefined ? task : { ...task, idempotency_key: key });
+  const read = readTaskBody(key === undefined ? task : { ...task, idempotency_key: key });
   if (!read.success) {
     const { field, problem } = firstProblem(read.error);
     const [unreadable] = Object.entries(task).flatMap((entry) => messageFieldError(...entry) ?? []);

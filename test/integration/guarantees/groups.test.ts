@@ -9,7 +9,7 @@ import {
   disconnectsAfter,
   FAILED,
   fanOutFrom,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   hostOf,
   PARENTS,
@@ -32,7 +32,7 @@ test('a group whose children all succeed sends one join and lists their results 
   await world.consume({ queue: CHILDREN, prefetch: 7 }, host);
   await untilJoinEnded(world, parents);
   const id = await parents.group;
-  expect(groupIn(await parents.join())).toEqual({
+  expect(backlogKeyIn(await parents.join())).toEqual({
     id,
     closed_by: 'all',
     total: 25,
@@ -72,7 +72,7 @@ test('the join lists dead-lettered, cancelled and unpublished children with thei
     { queue: CHILDREN },
     hostOf(async ({ ref }) => Promise.resolve(ref === 'pg:documents/0' ? FAILED : SUCCEEDED)),
   );
-  const group = groupIn(await parents.join());
+  const group = backlogKeyIn(await parents.join());
   expect(group).toMatchObject({
     closed_by: 'all',
     done: 1,
@@ -105,7 +105,7 @@ test('a child that is sent three times is counted once', async () => {
   }
   const children = await world.consume({ queue: CHILDREN, prefetch: 3 });
   await children.settled(15);
-  expect(groupIn(await parents.join())).toMatchObject({ done: 5, total: 5 });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ done: 5, total: 5 });
   expect(children.host.runs).toHaveLength(5);
 });
 

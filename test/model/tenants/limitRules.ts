@@ -135,7 +135,7 @@ export class LimitRules {
     if (broker.lanes.size > fairQueues + spillLanes) {
       this.simulation.violate(`${broker.lanes.size} lanes were declared`);
     }
-    const spillLaneNames = Array.from({ length: spillLanes }, (_, at) =>
+    const overflowQueueNames = Array.from({ length: spillLanes }, (_, at) =>
       laneOf(QUEUE, fairQueues + at),
     );
     for (const { channels, calls, pausedAt } of triggers) {
@@ -161,7 +161,7 @@ export class LimitRules {
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
         // Ignore redelivered messages. They can arrive out of order, so the trigger deliberately fetches them all.
         .filter(({ message }) => !message.redelivered);
-      const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
+      const spilled = held.filter(({ queue }) => overflowQueueNames.includes(queue));
       // Find the overflow queue messages that may be waiting for another task with the same idempotency key. Such a
       // message uses a shared key, was sent again, or duplicates a task that the trigger already holds.
       const names = held.map(({ message }) => nameIn(message));

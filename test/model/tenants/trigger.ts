@@ -88,14 +88,14 @@ export class Trigger extends SimulatedProcess {
       }
       return true;
     };
-    declare(router.lanes);
+    declare(router.fairQueues);
     const options = {
       ctx: this.ctx,
       consumerTimeoutMs: undefined,
       router,
-      spillLanes: {
+      overflowQueues: {
         count: this.triggerOptions.spillLanes,
-        existing: [...[...broker.lanes].keys()].slice(router.lanes),
+        existing: [...[...broker.lanes].keys()].slice(router.fairQueues),
         access: {
           exists: (lane: number) => this.call('declare', async () => lane < broker.lanes.size),
           create: (lane: number) => this.call('declare', async () => declare(lane + 1)),

@@ -128,7 +128,7 @@ export const childrenOf = (
 /**
  * Returns the summary of a fan-out group from its join task, the follow-up task that is published when the group ends.
  */
-export const groupIn = ({ data }: DeliveryItem) =>
+export const backlogKeyIn = ({ data }: DeliveryItem) =>
   (data as { readonly group?: Record<string, unknown> }).group;
 
 /**

@@ -122,26 +122,26 @@ const byAllConditions: Place = ({ displayOptions: { show = {}, hide } = {}, isNo
 });
 
 /** One line for each field and choice, with its place, type and default. */
-function linesOf(fields: readonly INodeProperties[], placeOf: Place, above = ''): string[] {
+function linesOf(fields: readonly INodeProperties[], callSiteOf: Place, above = ''): string[] {
   return fields.flatMap((field) => {
     const { name, type, default: value, options = [] } = field;
     if (type === 'notice') return [];
-    const path = `${above} ${name} ${JSON.stringify(placeOf(field))}`;
+    const path = `${above} ${name} ${JSON.stringify(callSiteOf(field))}`;
     const nested = options.flatMap((option) => {
       if ('value' in option) return `${path} may be ${String(option.value)}`;
       return 'values' in option
-        ? linesOf(option.values, placeOf, `${path} ${option.name}`)
-        : linesOf([option], placeOf, path);
+        ? linesOf(option.values, callSiteOf, `${path} ${option.name}`)
+        : linesOf([option], callSiteOf, path);
     });
     return [`${path}: ${type} = ${JSON.stringify(value)}`, ...nested];
   });
 }
 
 /** Returns the lines of a release's forms that the same node versions no longer have. */
-async function lostSince(release: string, placeOf: Place): Promise<string[]> {
+async function lostSince(release: string, callSiteOf: Place): Promise<string[]> {
   return (await versionsOf(release)).flatMap(({ title, version, before, now }) => {
-    const kept = new Set(linesOf(fieldsIn(version, now.properties), placeOf, title));
-    const released = linesOf(fieldsIn(version, before.properties), placeOf, title);
+    const kept = new Set(linesOf(fieldsIn(version, now.properties), callSiteOf, title));
+    const released = linesOf(fieldsIn(version, before.properties), callSiteOf, title);
     expect(released.length).toBeGreaterThan(10);
     return released.filter((line) => !kept.has(line));
   });

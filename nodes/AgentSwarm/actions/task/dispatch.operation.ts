@@ -41,7 +41,7 @@ import { retiredFields } from '../../../lib/forms/retiredFields';
 import { fromAi } from '../../../lib/forms/toolFields';
 import {
   earlierKeys,
-  placeOf,
+  callSiteOf,
   readOrigin,
   readRound,
   readTrace,
@@ -327,7 +327,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
         countEarlier: (...asked) => countEarlier(context, ...asked),
         spansCalls: behaviour.tellsCallsApart && !isTool(context),
       }),
-      place: placeOf(context),
+      place: callSiteOf(context),
       node: context.getNode().id,
       withFingerprint: behaviour.returnsFingerprint,
       mergeEqual: !runEqualItems,

@@ -14,7 +14,7 @@ import {
   isSubWorkflow,
   outermostExecution,
 } from '../../../lib/executions/calls';
-import { originOfExecution, placeOf } from '../../../lib/executions/origin';
+import { originOfExecution, callSiteOf } from '../../../lib/executions/origin';
 import { brokerOf } from '../../../lib/forms/credentials';
 import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
@@ -77,20 +77,20 @@ async function identityOf(
   const node = context.getNode();
   const { scopesGroupId, tellsCallsApart } = behaviourOf(node);
   // Include the run index, so that a node in a loop creates a new group on each iteration.
-  let place = `${node.id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)} ${nth}`;
+  let callSite = `${node.id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)} ${nth}`;
   if (tellsCallsApart && parent && groupId === undefined && isSubWorkflow(context)) {
-    const subject = `${parent.key} ${place}`;
-    place += ` ${await withRedis((redis) => countEarlier(context, redis, subject, nth))}`;
+    const subject = `${parent.key} ${callSite}`;
+    callSite += ` ${await withRedis((redis) => countEarlier(context, redis, subject, nth))}`;
   }
   const isScoped = scopesGroupId && groupId !== undefined;
   return {
-    place,
+    place: callSite,
     groupId: isScoped ? groupIdIn(context.getWorkflow().id ?? '', groupId) : groupId,
     site: {
       workflows: (await callsOf(context)).workflows,
       node: node.id,
       execution: await outermostExecution(context),
-      call: `${placeOf(context)} ${nth}`,
+      call: `${callSiteOf(context)} ${nth}`,
     },
   };
 }

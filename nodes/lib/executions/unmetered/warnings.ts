@@ -32,7 +32,7 @@ export const declaresBudget = (nodes: readonly INode[]): boolean =>
  * Where an unmetered node ran: in a sub-workflow, after a Wait node, or in the main execution before any wait
  * (`observed`). `unknown_host` is any of these, for a request that metering would not recognise there either.
  */
-export type Place = 'sub_workflow' | 'after_wait' | 'observed' | 'unknown_host';
+export type WorkflowPart = 'sub_workflow' | 'after_wait' | 'observed' | 'unknown_host';
 
 /**
  * Returns advice on how to get an unmetered node's requests metered.
@@ -40,7 +40,7 @@ export type Place = 'sub_workflow' | 'after_wait' | 'observed' | 'unknown_host';
  * @param trigger the workflow's Agent Swarm Trigger, if it has one
  */
 export function remedyFor(
-  place: Place,
+  part: WorkflowPart,
   plan: MeteringPlan | undefined,
   trigger: INode | undefined,
 ): string {
@@ -51,13 +51,13 @@ export function remedyFor(
       : `Update "${trigger.name}" to version 3 or later`;
     return `${step}, or ${REPORT}.`;
   }
-  if (place === 'unknown_host') {
+  if (part === 'unknown_host') {
     return `Its host is not a known provider. Set Authentication to Predefined Credential Type, and select a provider's credential, such as an OpenAI credential with this server's key, or ${REPORT}.`;
   }
-  if (place === 'observed' || plan.source)
+  if (part === 'observed' || plan.source)
     return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;
   const where =
-    place === 'after_wait' ? 'right after the node that waits' : 'first in the sub-workflow';
+    part === 'after_wait' ? 'right after the node that waits' : 'first in the sub-workflow';
   return `Put an Agent Swarm node, such as Task: Report Progress, ${where}, or ${REPORT}.`;
 }
 

@@ -52,7 +52,7 @@ import { endsTask, postsToUnknownHost } from './paidNodes';
 import { labelOf, type PaidNodes, paidNodesOf, unmeteredIn } from './paidRuns';
 import {
   declaresBudget,
-  type Place,
+  type WorkflowPart,
   plansBudget,
   remedyFor,
   warn,
@@ -161,7 +161,11 @@ function startWatch(
     const first = mode === 'integrated' ? await firstCallerOf(main) : callerIn('', record);
     return tasksIn(items ?? first?.startItems() ?? []);
   };
-  const start: Place = items ? 'observed' : mode === 'integrated' ? 'sub_workflow' : 'after_wait';
+  const start: WorkflowPart = items
+    ? 'observed'
+    : mode === 'integrated'
+      ? 'sub_workflow'
+      : 'after_wait';
   return new Watch(context, { workflow, record, nodes, findings, trigger, start, readTasks });
 }
 
@@ -170,7 +174,7 @@ interface Watched extends WatchedExecution {
    * Where monitoring began: at the trigger, in a sub-workflow or after a Wait node. Determines the advice shown for
    * nodes that ran unmetered before that point.
    */
-  readonly start: Place;
+  readonly start: WorkflowPart;
   readTasks(): Promise<LiveToken[]>;
 }
 
@@ -357,13 +361,13 @@ class Watch {
     for (const node of this.warned) if (!affected.includes(node)) withdrawWarning(record, node);
     if (this.hasBudget) {
       this.warned = affected;
-      const remedy = (place: Place) => remedyFor(place, planOf(this.context), trigger);
+      const remedy = (part: WorkflowPart) => remedyFor(part, planOf(this.context), trigger);
       for (const node of own) {
         const isUnknownHost =
           hasCalledUnknownHost(record, node) ||
           nodes.paid.some((one) => one.name === node && postsToUnknownHost(one));
-        const place = this.ranBefore.includes(node) ? start : 'observed';
-        warn(record, node, undefined, remedy(isUnknownHost ? 'unknown_host' : place));
+        const part = this.ranBefore.includes(node) ? start : 'observed';
+        warn(record, node, undefined, remedy(isUnknownHost ? 'unknown_host' : part));
       }
       for (const { node, names } of below) warn(record, node, names, remedy('sub_workflow'));
     }

@@ -6,7 +6,7 @@ import { textIn } from '../../../base/core/values/text';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RetryLater, RunResult, TaskOutcome } from '../../../base/domain/outcome';
 import type { Task } from '../../../base/domain/task';
-import { heldGroupOf } from '../../../base/messages/backlogKey';
+import { heldBacklogOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
 import { BudgetHolds, WHOLE_QUEUE } from '../../queues/budgetHolds';
 import { requestTrial } from '../../queues/controls';
@@ -107,8 +107,15 @@ export class BudgetGate implements Limit {
     // A redelivery may have an outcome to settle, and an overdue task is dead-lettered. Both need the lease.
     if (scope === undefined || task.delivery.redelivered) return undefined;
     if ((task.deadline ?? Infinity) <= currentTime()) return undefined;
-    const [line, group] = [lineOf(scope), heldGroupOf(task, scope)];
-    return { wait: 'budget', line, group, atOnce: Infinity, takesSlot: true, hasOwnGroup: true };
+    const [line, backlogKey] = [lineOf(scope), heldBacklogOf(task, scope)];
+    return {
+      wait: 'budget',
+      line,
+      backlogKey,
+      atOnce: Infinity,
+      takesSlot: true,
+      hasOwnBacklog: true,
+    };
   }
 
   async acquire(ticket: Ticket, { ended }: PermitRequest): Promise<PermitReply> {
@@ -133,7 +140,7 @@ export class BudgetGate implements Limit {
   confirm(ticket: Ticket): Verdict<Requeue> {
     const [scope] = this.scopesOf(ticket.task);
     if (scope === undefined || this.trials.has(ticket)) return PASS;
-    ticket.group = heldGroupOf(ticket.task, scope);
+    ticket.backlogKey = heldBacklogOf(ticket.task, scope);
     return RENEWAL;
   }
 

@@ -19,7 +19,7 @@ import type { Limit } from './limit';
 import type { Demand } from './scheduler/entry';
 import type { Command, EntryCommand, Input, LeaseReply } from './scheduler/protocol';
 import { Scheduler } from './scheduler/scheduler';
-import { type Decision, type LaneSource, Ticket } from './ticket';
+import { type Decision, type OverflowSource, Ticket } from './ticket';
 
 export interface DriverOptions {
   readonly settings: ConsumerSettings;
@@ -39,18 +39,18 @@ export interface DriverOptions {
   readonly prefetch: () => number;
 }
 
-/** A session's overflow queues. See `SpillLanes`. */
-export interface Lanes {
-  /** Returns the name of an overflow queue for the group, or undefined if none is free. Never rejects. */
-  borrow(group: string): Promise<string | undefined>;
-  named(lane: string): LaneReader | undefined;
+/** A session's overflow queues. See `OverflowQueues`. */
+export interface OverflowLender {
+  /** Returns the name of an overflow queue for the backlog, or undefined if none is free. Never rejects. */
+  borrow(backlogKey: string): Promise<string | undefined>;
+  named(overflowQueue: string): OverflowReader | undefined;
 }
 
 /** Executes the scheduler's commands for one overflow queue. */
-export interface LaneReader {
+export interface OverflowReader {
   pull(): void;
   filled(): void;
-  usedBy(group: string | undefined): void;
+  usedBy(backlogKey: string | undefined): void;
 }
 
 /** The deliveries that take up prefetch without a concurrency slot. */
@@ -75,7 +75,7 @@ export class Driver implements Backlog {
   private readonly listeners = new Set<() => void>();
   /** The idempotency keys that deliveries wait for, by the Redis key of their task record. */
   private readonly watchedKeys = new Map<string, string>();
-  private lanes: Lanes | undefined;
+  private overflowQueues: OverflowLender | undefined;
   /** The commands that are being executed. An input that one of them causes adds its commands at the end. */
   private executing: Command<Ticket>[] | undefined;
 
@@ -137,19 +137,24 @@ export class Driver implements Backlog {
   }
 
   /** Lets the scheduler use these overflow queues until the session ends. */
-  attach(lanes: Lanes): void {
-    this.lanes = lanes;
+  attach(overflowQueues: OverflowLender): void {
+    this.overflowQueues = overflowQueues;
   }
 
   /** Ends the waits of the deliveries whose signal has aborted, so that they need no listeners of their own. */
   endSession(): void {
-    this.lanes = undefined;
+    this.overflowQueues = undefined;
     for (const ticket of this.scheduler.waiting) ticket.failIfAborted();
-    this.step({ kind: 'lanes_closed' });
+    this.step({ kind: 'session_ended' });
   }
 
   /** Returns the ticket of a new delivery. The caller must pass it to `close` in the end. */
-  ticketFor(task: Task, rank: Rank, signal: AbortSignal, source: LaneSource | undefined): Ticket {
+  ticketFor(
+    task: Task,
+    rank: Rank,
+    signal: AbortSignal,
+    source: OverflowSource | undefined,
+  ): Ticket {
     const demands: Demand[] = [];
     for (const limit of this.options.limits.values()) {
       const demand = limit.demandOf(task);
@@ -236,14 +241,14 @@ export class Driver implements Backlog {
 
   private execute(command: Command<Ticket>): void {
     switch (command.kind) {
-      case 'borrow_lane':
-        return void this.borrowLane(command.group);
+      case 'borrow_overflow':
+        return void this.borrowOverflowQueue(command.backlogKey);
       case 'pull':
-        return this.lanes?.named(command.lane)?.pull();
-      case 'lane_filled':
-        return this.lanes?.named(command.lane)?.filled();
-      case 'lane_used':
-        return this.lanes?.named(command.lane)?.usedBy(command.group);
+        return this.overflowQueues?.named(command.overflowQueue)?.pull();
+      case 'overflow_filled':
+        return this.overflowQueues?.named(command.overflowQueue)?.filled();
+      case 'overflow_used':
+        return this.overflowQueues?.named(command.overflowQueue)?.usedBy(command.backlogKey);
       case 'set_read_ahead':
         this.size = command.size;
         return this.listeners.forEach((listener) => listener());
@@ -318,10 +323,11 @@ export class Driver implements Backlog {
     this.step({ kind: 'key_changed', key });
   }
 
-  private async borrowLane(group: string): Promise<void> {
-    const { lanes } = this;
-    const lane = await lanes?.borrow(group);
-    if (!lanes || lanes === this.lanes) this.step({ kind: 'lane_lent', group, lane });
+  private async borrowOverflowQueue(backlogKey: string): Promise<void> {
+    const { overflowQueues } = this;
+    const overflowQueue = await overflowQueues?.borrow(backlogKey);
+    if (!overflowQueues || overflowQueues === this.overflowQueues)
+      this.step({ kind: 'overflow_lent', backlogKey, overflowQueue });
   }
 }
 

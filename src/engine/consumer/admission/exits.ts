@@ -6,8 +6,8 @@ export interface Requeue {
   readonly delayMs: number;
 }
 
-/** The task cannot run yet, and moves to the back of the overflow queue in RabbitMQ that `lane` names. */
+/** The task cannot run yet, and moves to the back of the overflow queue in RabbitMQ that `overflowQueue` names. */
 export interface Spill {
   readonly kind: 'spill';
-  readonly lane: string;
+  readonly overflowQueue: string;
 }

@@ -37,7 +37,7 @@ export interface RateLimitGateOptions {
 type RateLimitVerdict = Verdict<Requeue | Reject>;
 
 /** How long the rate limit will admit no tasks (0 if it admits them), and the reason. */
-interface Closed {
+interface Blockage {
   readonly ms: number;
   readonly why: string;
 }
@@ -46,7 +46,7 @@ interface Closed {
  * Admits tasks when the trigger's rate limit allows. A delivery waits for up to Max Hold Time, and is then requeued.
  */
 export class RateLimitGate {
-  private lastRead: { readonly at: number; readonly closed: Promise<Closed> } | undefined;
+  private lastRead: { readonly at: number; readonly blockage: Promise<Blockage> } | undefined;
 
   constructor(private readonly options: RateLimitGateOptions) {}
 
@@ -68,7 +68,7 @@ export class RateLimitGate {
 
   private async whileBlocked(ticket: Ticket): Promise<RateLimitVerdict> {
     const { signal } = ticket;
-    const { ms, why } = await this.readClosed(signal);
+    const { ms, why } = await this.readRecentBlockage(signal);
     if (signal.aborted) throw new ClosedError('closed');
     if (ms === 0) return PASS;
     this.waits(ticket, why);
@@ -80,17 +80,17 @@ export class RateLimitGate {
     this.options.waits(ticket.task.key, why);
   }
 
-  private async readClosed(signal: AbortSignal): Promise<Closed> {
+  private async readRecentBlockage(signal: AbortSignal): Promise<Blockage> {
     const { lastRead } = this;
     const now = performance.now();
-    if (lastRead && now - lastRead.at < STATE_AGE_MS) return await lastRead.closed;
-    const closed = retryWhileUnavailable(() => this.closedFor(), { signal, refused: 'wait' });
-    this.lastRead = { at: now, closed };
-    closed.catch(() => (this.lastRead = undefined));
-    return await closed;
+    if (lastRead && now - lastRead.at < STATE_AGE_MS) return await lastRead.blockage;
+    const blockage = retryWhileUnavailable(() => this.readBlockage(), { signal, refused: 'wait' });
+    this.lastRead = { at: now, blockage };
+    blockage.catch(() => (this.lastRead = undefined));
+    return await blockage;
   }
 
-  private async closedFor(): Promise<Closed> {
+  private async readBlockage(): Promise<Blockage> {
     const { rateLimiter, rateLimit, owner } = this.options;
     const state = await rateLimiter.rateLimits.state(rateLimit.name);
     if (!state) {

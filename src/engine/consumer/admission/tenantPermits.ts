@@ -2,7 +2,7 @@ import type { Job } from '../../../base/core/jobs';
 import { DAY_MS, MINUTE_MS } from '../../../base/core/time';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { Task } from '../../../base/domain/task';
-import { tenantGroupOf } from '../../../base/messages/backlogKey';
+import { tenantBacklogOf } from '../../../base/messages/backlogKey';
 import { timeOfRank } from '../../../base/messages/rank';
 import { Batcher } from '../../../base/redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
@@ -85,7 +85,7 @@ export class TenantPermits implements Limit {
     return {
       wait: 'tenant',
       line: redis.keys.tenant(queueId, tenant).permits,
-      group: tenantGroupOf(task),
+      backlogKey: tenantBacklogOf(task),
       atOnce: settings.tenantAtOnce || Infinity,
       takesSlot: true,
     };

@@ -3,7 +3,7 @@ import type { Rank } from '../../../base/domain/message';
 import { HEADER } from '../../../base/domain/names';
 import type { RunResult } from '../../../base/domain/outcome';
 import type { AcquireLeaseResult, Task } from '../../../base/domain/task';
-import { groupIn, isUrgent, keyGroupOf } from '../../../base/messages/backlogKey';
+import { backlogKeyIn, isUrgent, keyBacklogOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
 import type { Requeue, Spill } from './exits';
 import { type Demand, Entry } from './scheduler/entry';
@@ -29,13 +29,13 @@ export interface StartedRun {
 }
 
 /** The overflow queue from which a delivery came. */
-export interface LaneSource {
-  readonly lane: string;
+export interface OverflowSource {
+  readonly overflowQueue: string;
   /**
    * The tenant or idempotency key that the message was waiting for, copied from its header. The header itself may not
    * survive: the signature check strips it if Redis has lost the signing key.
    */
-  readonly group: string;
+  readonly backlogKey: string;
 }
 
 /**
@@ -73,12 +73,12 @@ export class Ticket extends Entry {
     readonly signal: AbortSignal,
     rank: Rank,
     demands: readonly Demand[],
-    source?: LaneSource,
+    source?: OverflowSource,
   ) {
     const { key, fingerprint, delivery } = task;
     super({
       key,
-      keyGroup: keyGroupOf(task),
+      keyBacklog: keyBacklogOf(task),
       fingerprint,
       rank,
       demands,
@@ -88,8 +88,8 @@ export class Ticket extends Entry {
       isUrgent: isUrgent(task),
       isRetry: HEADER.attempt in delivery.headers,
       isRedelivered: delivery.redelivered,
-      waitedIn: source?.group ?? groupIn(delivery),
-      fromLane: source?.lane,
+      waitedIn: source?.backlogKey ?? backlogKeyIn(delivery),
+      fromOverflowQueue: source?.overflowQueue,
     });
   }
 

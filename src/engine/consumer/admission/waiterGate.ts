@@ -1,7 +1,7 @@
 import type { Job } from '../../../base/core/jobs';
 import type { Task } from '../../../base/domain/task';
 import { healthSignalOf } from '../../../base/failures/classify';
-import { parentGroupOf } from '../../../base/messages/backlogKey';
+import { parentBacklogOf } from '../../../base/messages/backlogKey';
 import { type RedisClient, type WaitForRedis, withClient } from '../../../base/redis/client';
 import { ancestorsOfChild, nameInSwarm } from '../../../llm/spending/swarmLedger';
 import type { Holder } from '../../groups/slotDeadlock';
@@ -36,7 +36,7 @@ const depthOf = ({ child }: Task): number => child?.depth ?? 0;
 export class WaiterGate implements Limit {
   private readonly waiters: Waiters;
   /** For each depth to which the gate applies, how many more tasks must run without waiting before it opens. */
-  private readonly closed = new Map<number, number>();
+  private readonly gatedDepths = new Map<number, number>();
   private readonly reserved = new Map<Ticket, Holder>();
 
   constructor(private readonly options: WaiterGateOptions) {
@@ -45,7 +45,7 @@ export class WaiterGate implements Limit {
 
   /** Closes the gate for tasks at this task's depth. Called when the task is postponed for lack of an n8n slot. */
   postponed(task: Task): void {
-    this.closed.set(depthOf(task), OPENS_AFTER);
+    this.gatedDepths.set(depthOf(task), OPENS_AFTER);
   }
 
   /** Renews the reservations. */
@@ -64,15 +64,22 @@ export class WaiterGate implements Limit {
   }
 
   demandOf(task: Task): Demand {
-    const group = parentGroupOf(task);
-    const isLifted = () => !this.closed.has(depthOf(task));
-    return { wait: 'n8n_slot', line: group, group, atOnce: Infinity, takesSlot: false, isLifted };
+    const backlogKey = parentBacklogOf(task);
+    const isLifted = () => !this.gatedDepths.has(depthOf(task));
+    return {
+      wait: 'n8n_slot',
+      line: backlogKey,
+      backlogKey,
+      atOnce: Infinity,
+      takesSlot: false,
+      isLifted,
+    };
   }
 
   async acquire(ticket: Ticket, { ended }: PermitRequest): Promise<PermitReply> {
     const { redis, queueId, waitForRedis } = this.options;
     const { task, signal } = ticket;
-    if (!this.closed.has(depthOf(task))) return { kind: 'granted', permit: { end: ended } };
+    if (!this.gatedDepths.has(depthOf(task))) return { kind: 'granted', permit: { end: ended } };
     const holder = await waitForRedis(async () => {
       const ancestors = await ancestorsOfChild(redis, task.child);
       const wanted = { id: nameInSwarm({ queueId, key: task.key }), names: [], ancestors };
@@ -101,8 +108,8 @@ export class WaiterGate implements Limit {
   }
 
   private count(depth: number, wasUnused: boolean): void {
-    const left = wasUnused ? (this.closed.get(depth) ?? 0) - 1 : OPENS_AFTER;
-    if (left > 0) this.closed.set(depth, left);
-    else this.closed.delete(depth);
+    const left = wasUnused ? (this.gatedDepths.get(depth) ?? 0) - 1 : OPENS_AFTER;
+    if (left > 0) this.gatedDepths.set(depth, left);
+    else this.gatedDepths.delete(depth);
   }
 }

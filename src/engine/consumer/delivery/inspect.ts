@@ -24,7 +24,7 @@ export interface DeliveryState {
   /** What has held the task up at the admission check that it has yet to pass. */
   readonly waitsFor?: Wait | undefined;
   /** The overflow queue from which the delivery came. */
-  readonly fromLane?: string | undefined;
+  readonly fromOverflowQueue?: string | undefined;
 }
 
 /** What a trigger is doing, for tests. It cannot know of messages and acks that are still on the wire. */
@@ -50,6 +50,6 @@ export function deliveryState(delivery: Delivery, at: Stage | Ticket): DeliveryS
     isRetry,
     taskId: at.task.reference.task_id,
     waitsFor: at.step === 'needs_slot' ? 'slot' : at.waitsFor,
-    fromLane: at.arrival.fromLane,
+    fromOverflowQueue: at.arrival.fromOverflowQueue,
   };
 }

@@ -5,7 +5,7 @@ import type { Ack, Delivery, DeliveryTag, Rank } from '../../../base/domain/mess
 import type { RunResult } from '../../../base/domain/outcome';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { SettleResult, Task } from '../../../base/domain/task';
-import { withGroup } from '../../../base/messages/backlogKey';
+import { withBacklogKey } from '../../../base/messages/backlogKey';
 import { decode } from '../../../base/messages/decode';
 import type { Ranks } from '../../../base/messages/rank';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
@@ -16,7 +16,7 @@ import type { ConsumerSpan } from '../../../base/telemetry/consumerSpan';
 import type { Admission } from '../admission/createAdmission';
 import type { Requeue, Spill } from '../admission/exits';
 import { passGates } from '../admission/gate';
-import type { LaneSource, Ticket } from '../admission/ticket';
+import type { OverflowSource, Ticket } from '../admission/ticket';
 import { LeasedRun, type RunContext } from './runs';
 import type { LeasedTask, Settlement } from '../settlement/settle';
 import type { ListWriter } from '../../tasks/lists/listWriter';
@@ -27,7 +27,7 @@ export interface DeliveryChannel {
   readonly signal: AbortSignal;
   readonly span?: ConsumerSpan;
   /** The overflow queue that the delivery came from, if any. */
-  readonly source?: LaneSource;
+  readonly source?: OverflowSource;
   /** Receives the delivery's ticket, which shows its progress. */
   readonly onTicket?: (ticket: Ticket) => void;
   /** Called when processing is interrupted before the delivery has been settled. */
@@ -113,16 +113,18 @@ async function republish(
   ack: Ack,
   { settlement, setAside }: DeliveryContext,
 ): Promise<SettleResult | undefined> {
-  const task = withGroup(ticket.task, ticket.group);
+  const task = withBacklogKey(ticket.task, ticket.backlogKey);
   const publish = (placed: Task) =>
     exit.kind === 'spill'
-      ? settlement.moveTo(placed, exit.lane, ack).then(() => undefined)
+      ? settlement.moveTo(placed, exit.overflowQueue, ack).then(() => undefined)
       : settlement.requeueLater(placed, exit.delayMs, ack);
   // A task that has begun holds its key, so it needs no place in line.
   if (ticket.isCopy) return await publish(task);
   const { arrival, signal } = ticket;
+  const lane = exit.kind === 'spill' ? exit.overflowQueue : TASK_QUEUE;
+  const delayMs = exit.kind === 'spill' ? 0 : exit.delayMs;
   return await setAside.move<SettleResult | undefined>(
-    { task, rank: arrival.rank, signal, lane: TASK_QUEUE, delayMs: 0, ...exit },
+    { task, rank: arrival.rank, signal, lane, delayMs },
     publish,
   );
 }
@@ -149,7 +151,7 @@ async function processLeased(
     if (refusal) ticket.reach('settling');
     if (refusal?.kind === 'requeue') {
       await ctx.waitForRedis(() => leasedRun.release(refusal.delayMs), signal);
-      const requeued = withGroup({ ...task, seenBefore: true }, ticket.group);
+      const requeued = withBacklogKey({ ...task, seenBefore: true }, ticket.backlogKey);
       return await settlement.requeueLater(requeued, refusal.delayMs, ack);
     }
     if (refusal) return await settlement.settle(leased, refusal, ack);

@@ -12,22 +12,22 @@ import { tenantOf } from '../../../base/messages/decode';
 
 /*
  * Fair queuing between tenants. `TenantRouter` distributes incoming tasks over several RabbitMQ queues, the fair
- * queues, by a hash of the tenant. Whenever a concurrency slot is free, `LanePoller` pulls one task from the fair queue
- * that a `LaneScheduler` picks. Fair queues are named `<queue>.lane.<n>`, and `lane` in this file is the index `n`.
+ * queues, by a hash of the tenant. Whenever a concurrency slot is free, `FairQueuePoller` pulls one task from the fair
+ * queue that a `FairQueueScheduler` picks. A fair queue is identified by the index `n` of its lane, `<queue>.lane.<n>`.
  */
 
 /** Decides which fair queue (one of the queues that tenants are spread over) to read next. Indexes start at 0. */
-export interface LaneScheduler {
-  readonly lanes: number;
+export interface FairQueueScheduler {
+  readonly fairQueues: number;
   /** Returns the index of the fair queue to take the next task from, or undefined if all fair queues are empty. */
-  next(hasWork: (lane: number) => boolean): number | undefined;
+  next(hasWork: (fairQueue: number) => boolean): number | undefined;
   /**
    * Deducts a dequeued task's cost from its fair queue's credit. `cost` is positive, and already divided by tenant
    * weight.
    */
-  charge(lane: number, cost: number): void;
+  charge(fairQueue: number, cost: number): void;
   /** Discards the unused credit of an empty fair queue, so that an idle queue cannot save credit for later. */
-  emptied(lane: number): void;
+  emptied(fairQueue: number): void;
 }
 
 /**
@@ -39,46 +39,47 @@ export interface LaneScheduler {
  * This algorithm is called surplus round robin. Unlike deficit round robin, it does not need to know a task's cost
  * before dequeuing the task.
  */
-export class WeightedRoundRobin implements LaneScheduler {
+export class WeightedRoundRobin implements FairQueueScheduler {
   private readonly balances: number[];
   private current = 0;
 
   /** @param quantum cost of a typical task, above 0 */
   constructor(
-    readonly lanes: number,
+    readonly fairQueues: number,
     private readonly quantum: number,
   ) {
-    this.balances = Array.from({ length: lanes }, () => 0);
+    this.balances = Array.from({ length: fairQueues }, () => 0);
   }
 
-  next(hasWork: (lane: number) => boolean): number | undefined {
-    const ready = this.balances.map((_balance, lane) => lane).filter(hasWork);
+  next(hasWork: (fairQueue: number) => boolean): number | undefined {
+    const ready = this.balances.map((_balance, fairQueue) => fairQueue).filter(hasWork);
     if (ready.length === 0) return undefined;
-    const highest = Math.max(...ready.map((lane) => this.balance(lane)));
+    const highest = Math.max(...ready.map((fairQueue) => this.balance(fairQueue)));
     if (highest <= 0) {
-      for (const lane of ready) this.balances[lane] = this.balance(lane) - highest + this.quantum;
+      for (const fairQueue of ready)
+        this.balances[fairQueue] = this.balance(fairQueue) - highest + this.quantum;
     }
     const length = this.balances.length;
     for (let step = 0; step < length; step += 1) {
-      const lane = (this.current + step) % length;
-      if (!hasWork(lane) || this.balance(lane) <= 0) continue;
-      this.current = lane;
-      return lane;
+      const fairQueue = (this.current + step) % length;
+      if (!hasWork(fairQueue) || this.balance(fairQueue) <= 0) continue;
+      this.current = fairQueue;
+      return fairQueue;
     }
     return undefined;
   }
 
-  charge(lane: number, cost: number): void {
-    this.balances[lane] = this.balance(lane) - cost;
-    if (this.balance(lane) <= 0) this.current = (lane + 1) % this.balances.length;
+  charge(fairQueue: number, cost: number): void {
+    this.balances[fairQueue] = this.balance(fairQueue) - cost;
+    if (this.balance(fairQueue) <= 0) this.current = (fairQueue + 1) % this.balances.length;
   }
 
-  emptied(lane: number): void {
-    this.balances[lane] = Math.min(0, this.balance(lane));
+  emptied(fairQueue: number): void {
+    this.balances[fairQueue] = Math.min(0, this.balance(fairQueue));
   }
 
-  private balance(lane: number): number {
-    return this.balances[lane] ?? 0;
+  private balance(fairQueue: number): number {
+    return this.balances[fairQueue] ?? 0;
   }
 }
 
@@ -87,39 +88,39 @@ export class WeightedRoundRobin implements LaneScheduler {
  * Each set has its own scheduler. Urgent tasks go first, but one normal task is served after every `URGENT_IN_TURN`
  * urgent tasks.
  */
-export class PriorityScheduler implements LaneScheduler {
-  readonly lanes: number;
+export class PriorityScheduler implements FairQueueScheduler {
+  readonly fairQueues: number;
   private inTurn = 0;
 
   constructor(
-    private readonly normal: LaneScheduler,
-    private readonly urgent: LaneScheduler,
+    private readonly normal: FairQueueScheduler,
+    private readonly urgent: FairQueueScheduler,
   ) {
-    this.lanes = normal.lanes + urgent.lanes;
+    this.fairQueues = normal.fairQueues + urgent.fairQueues;
   }
 
-  next(hasWork: (lane: number) => boolean): number | undefined {
-    const { lanes: first } = this.normal;
+  next(hasWork: (fairQueue: number) => boolean): number | undefined {
+    const { fairQueues: first } = this.normal;
     const normal = this.normal.next(hasWork);
-    const urgent = this.urgent.next((lane) => hasWork(lane + first));
+    const urgent = this.urgent.next((fairQueue) => hasWork(fairQueue + first));
     if (urgent === undefined) return normal;
     return normal !== undefined && this.inTurn >= URGENT_IN_TURN ? normal : urgent + first;
   }
 
-  charge(lane: number, cost: number): void {
-    const [scheduler, own] = this.of(lane);
+  charge(fairQueue: number, cost: number): void {
+    const [scheduler, own] = this.of(fairQueue);
     this.inTurn = scheduler === this.urgent ? this.inTurn + 1 : 0;
     scheduler.charge(own, cost);
   }
 
-  emptied(lane: number): void {
-    const [scheduler, own] = this.of(lane);
+  emptied(fairQueue: number): void {
+    const [scheduler, own] = this.of(fairQueue);
     scheduler.emptied(own);
   }
 
-  private of(lane: number): [LaneScheduler, number] {
-    const { lanes: first } = this.normal;
-    return lane < first ? [this.normal, lane] : [this.urgent, lane - first];
+  private of(fairQueue: number): [FairQueueScheduler, number] {
+    const { fairQueues: first } = this.normal;
+    return fairQueue < first ? [this.normal, fairQueue] : [this.urgent, fairQueue - first];
   }
 }
 
@@ -128,11 +129,11 @@ export type TenantRouterSettings = Pick<ConsumerSettings, 'lanes' | 'priorities'
 /** How a queue's tasks are distributed over fair queues, which separate tenants and, before RabbitMQ 4, priorities. */
 export interface TenantRouter {
   /** Number of fair queues, including any for urgent tasks. 0 if tasks are not distributed by tenant or priority. */
-  readonly lanes: number;
+  readonly fairQueues: number;
   /** Returns the zero-based index of the fair queue that a task belongs in. */
-  laneOf(task: Task): number;
+  fairQueueOf(task: Task): number;
   /** Creates a scheduler that picks which fair queue to read next. `quantum` is the cost of a typical task. */
-  scheduler(quantum: number): LaneScheduler;
+  scheduler(quantum: number): FairQueueScheduler;
 }
 
 /**
@@ -142,21 +143,22 @@ export interface TenantRouter {
  * @param version the RabbitMQ version
  */
 export function tenantRouterFor(
-  { lanes, priorities }: TenantRouterSettings,
+  { lanes: fairQueues, priorities }: TenantRouterSettings,
   version: string,
 ): TenantRouter {
   const [major = 0] = version.split('.').map(Number);
-  const half = Math.max(1, lanes);
+  const half = Math.max(1, fairQueues);
   if (!priorities || major >= 4) {
     return {
-      lanes,
-      laneOf: ({ reference }) => laneForTenant(reference.tenant, half),
-      scheduler: (quantum) => new WeightedRoundRobin(lanes, quantum),
+      fairQueues,
+      fairQueueOf: ({ reference }) => fairQueueForTenant(reference.tenant, half),
+      scheduler: (quantum) => new WeightedRoundRobin(fairQueues, quantum),
     };
   }
   return {
-    lanes: maxLanes({ lanes, priorities }),
-    laneOf: (task) => laneForTenant(task.reference.tenant, half) + (isUrgent(task) ? half : 0),
+    fairQueues: maxFairQueues({ lanes: fairQueues, priorities }),
+    fairQueueOf: (task) =>
+      fairQueueForTenant(task.reference.tenant, half) + (isUrgent(task) ? half : 0),
     scheduler: (quantum) =>
       new PriorityScheduler(
         new WeightedRoundRobin(half, quantum),
@@ -166,13 +168,13 @@ export function tenantRouterFor(
 }
 
 /** Returns the largest number of fair queues that these settings need on any RabbitMQ version. */
-export function maxLanes({ lanes, priorities }: TenantRouterSettings): number {
-  return priorities ? 2 * Math.max(1, lanes) : lanes;
+export function maxFairQueues({ lanes: fairQueues, priorities }: TenantRouterSettings): number {
+  return priorities ? 2 * Math.max(1, fairQueues) : fairQueues;
 }
 
 /** Hashes a tenant to the index of a fair queue. All tasks without a tenant use the same fair queue. */
-export function laneForTenant(tenant: string | null | undefined, lanes: number): number {
-  return parseInt(sha256(tenant ?? '').slice(0, 8), 16) % lanes;
+export function fairQueueForTenant(tenant: string | null | undefined, fairQueues: number): number {
+  return parseInt(sha256(tenant ?? '').slice(0, 8), 16) % fairQueues;
 }
 
 /** A task's scheduling cost, in tokens, when neither its message nor the trigger provides a token estimate. */
@@ -182,13 +184,13 @@ const MAX_TOKENS = 1_000_000;
 /** How often an empty fair queue is polled, because another process may have added tasks to it. */
 const CHECK_EMPTY_MS = 1000;
 
-export interface LanePollerOptions {
+export interface FairQueuePollerOptions {
   readonly router: TenantRouter;
   readonly settings: Pick<ConsumerSettings, 'weights' | 'rateLimit' | 'tenantFrom'>;
   /** Returns the current limit on deliveries in flight. */
   slots(): number;
-  /** Fetches the next message from the fair queue with index `lane`, or undefined if that queue is empty. */
-  pull(lane: number): Promise<Delivery | undefined>;
+  /** Fetches the next message from the fair queue with index `fairQueue`, or undefined if that queue is empty. */
+  pull(fairQueue: number): Promise<Delivery | undefined>;
   /** Processes a delivery, and resolves when it is settled. Must not reject. */
   take(delivery: Delivery): Promise<void>;
 }
@@ -197,25 +199,28 @@ export interface LanePollerOptions {
  * Pulls one delivery from the fair queues (the queues that tenants are spread over) whenever a concurrency slot is
  * free. Nothing is prefetched, because one tenant's buffered tasks would make the other tenants wait.
  */
-export class LanePoller {
-  private readonly scheduler: LaneScheduler;
+export class FairQueuePoller {
+  private readonly scheduler: FairQueueScheduler;
   /** For each fair queue that was found empty, when to poll it again (`performance.now()`). */
   private readonly emptyUntil: number[];
   private readonly filledDuringPull = new Set<number>();
   private taken = 0;
   private readonly alarm = new Alarm();
 
-  constructor(private readonly options: LanePollerOptions) {
+  constructor(private readonly options: FairQueuePollerOptions) {
     const { router } = options;
     this.scheduler = router.scheduler(DEFAULT_TOKENS);
-    this.emptyUntil = Array.from({ length: router.lanes }, () => 0);
+    this.emptyUntil = Array.from({ length: router.fairQueues }, () => 0);
   }
 
-  /** Wakes the poller because fair queue `lane` has a new task or, without `lane`, because more slots are free. */
-  filled(lane?: number): void {
-    if (lane !== undefined) {
-      this.emptyUntil[lane] = 0;
-      this.filledDuringPull.add(lane);
+  /**
+   * Wakes the poller because fair queue `fairQueue` has a new task or, without `fairQueue`, because more slots are
+   * free.
+   */
+  filled(fairQueue?: number): void {
+    if (fairQueue !== undefined) {
+      this.emptyUntil[fairQueue] = 0;
+      this.filledDuringPull.add(fairQueue);
     }
     this.alarm.wake();
   }
@@ -229,25 +234,25 @@ export class LanePoller {
         continue;
       }
       const now = performance.now();
-      const lane = this.scheduler.next((each) => now >= (this.emptyUntil[each] ?? 0));
-      if (lane !== undefined) await this.takeFrom(lane);
+      const fairQueue = this.scheduler.next((each) => now >= (this.emptyUntil[each] ?? 0));
+      if (fairQueue !== undefined) await this.takeFrom(fairQueue);
       else await this.alarm.woken(Math.min(...this.emptyUntil));
     }
   }
 
-  private async takeFrom(lane: number): Promise<void> {
+  private async takeFrom(fairQueue: number): Promise<void> {
     const { pull, take, settings } = this.options;
     this.filledDuringPull.clear();
-    const delivery = await pull(lane);
+    const delivery = await pull(fairQueue);
     if (!delivery) {
       // If a task reached this fair queue during the pull, do not mark the queue as empty. That would delay the task
       // until the next poll.
-      if (this.filledDuringPull.has(lane)) return;
-      this.emptyUntil[lane] = performance.now() + CHECK_EMPTY_MS;
-      this.scheduler.emptied(lane);
+      if (this.filledDuringPull.has(fairQueue)) return;
+      this.emptyUntil[fairQueue] = performance.now() + CHECK_EMPTY_MS;
+      this.scheduler.emptied(fairQueue);
       return;
     }
-    this.scheduler.charge(lane, costOf(delivery, settings));
+    this.scheduler.charge(fairQueue, costOf(delivery, settings));
     this.taken += 1;
     void take(delivery).then(() => {
       this.taken -= 1;
@@ -257,7 +262,7 @@ export class LanePoller {
 }
 
 /** Returns a task's scheduling cost: its estimated tokens, divided by its tenant's weight. */
-export function costOf(delivery: Delivery, settings: LanePollerOptions['settings']): number {
+export function costOf(delivery: Delivery, settings: FairQueuePollerOptions['settings']): number {
   const { body } = delivery;
   const { tenant: declared, estimate } = body.length > MAX_REFERENCE_BYTES ? {} : looselyRead(body);
   const tenant = textIn(tenantOf(delivery, declared, settings.tenantFrom));

@@ -1,11 +1,11 @@
 import { Alarm } from '../../../base/core/alarm';
 import { currentTime } from '../../../base/core/time';
 import type { Delivery } from '../../../base/domain/message';
-import { groupIn } from '../../../base/messages/backlogKey';
-import { placeIn, rankOf } from '../../../base/messages/rank';
+import { backlogKeyIn } from '../../../base/messages/backlogKey';
+import { rankStampIn, rankOf } from '../../../base/messages/rank';
 import type { SetAside } from '../../tasks/lifecycle/setAside';
-import type { Driver, LaneReader } from '../admission/driver';
-import type { LaneSource } from '../admission/ticket';
+import type { Driver, OverflowReader } from '../admission/driver';
+import type { OverflowSource } from '../admission/ticket';
 
 /**
  * An overflow queue is polled even when empty, because another process may add or requeue messages. The polling
@@ -14,13 +14,13 @@ import type { LaneSource } from '../admission/ticket';
 const FIRST_POLL_MS = 500;
 const MAX_POLL_MS = 8000;
 
-export interface SpillLaneOptions {
+export interface OverflowQueueOptions {
   readonly driver: Driver;
   readonly setAside: SetAside;
   /** Fetches the next message from a queue, or undefined if it is empty. Rejects if the channel has closed. */
   pull(queue: string): Promise<Delivery | undefined>;
   /** Processes a delivery, and resolves when the scheduler knows of it or it is settled. Must not reject. */
-  take(delivery: Delivery, source: LaneSource): Promise<void>;
+  take(delivery: Delivery, source: OverflowSource): Promise<void>;
   /** Moves a delivery from the overflow queue back to the task queue. Must not reject. */
   giveBack(delivery: Delivery): Promise<void>;
   /**
@@ -31,13 +31,13 @@ export interface SpillLaneOptions {
 }
 
 /**
- * Reads one overflow queue: a RabbitMQ queue for the waiting tasks of one tenant or idempotency key (its `group`).
+ * Reads one overflow queue: a RabbitMQ queue for the waiting tasks of one tenant or idempotency key (its `backlogKey`).
  *
  * The queue is read with `basic.get`, whenever the scheduler says so. A subscription would prefetch many deliveries,
  * and under a low tenant limit they would wait long enough to exceed RabbitMQ's consumer timeout.
  */
-export class SpillLane implements LaneReader {
-  group: string | undefined;
+export class OverflowQueue implements OverflowReader {
+  backlogKey: string | undefined;
   private readonly turn = new Alarm();
   private readonly poll = new Alarm();
   private head: Delivery | undefined;
@@ -45,7 +45,7 @@ export class SpillLane implements LaneReader {
   /** @param changed called when a tenant or key has started or stopped using this queue, with the previous one */
   constructor(
     readonly queue: string,
-    private readonly options: SpillLaneOptions,
+    private readonly options: OverflowQueueOptions,
     private readonly signal: AbortSignal,
     private readonly changed: (before: string | undefined) => void,
   ) {
@@ -61,9 +61,9 @@ export class SpillLane implements LaneReader {
     this.poll.wake();
   }
 
-  usedBy(group: string | undefined): void {
-    const before = this.group;
-    this.group = group;
+  usedBy(backlogKey: string | undefined): void {
+    const before = this.backlogKey;
+    this.backlogKey = backlogKey;
     this.changed(before);
   }
 
@@ -88,22 +88,22 @@ export class SpillLane implements LaneReader {
 
   private async next(): Promise<Delivery | undefined> {
     const { driver, setAside, mayRun } = this.options;
-    const lane = this.queue;
+    const overflowQueue = this.queue;
     if (this.signal.aborted) return undefined;
-    driver.step({ kind: 'lane_ready', lane });
+    driver.step({ kind: 'overflow_ready', overflowQueue });
     await this.turn.woken();
     const askedAt = currentTime();
-    const pulled = this.signal.aborted ? undefined : await this.options.pull(lane);
+    const pulled = this.signal.aborted ? undefined : await this.options.pull(overflowQueue);
     if (this.signal.aborted) return undefined;
-    setAside.hasRead(lane, pulled, askedAt);
+    setAside.hasRead(overflowQueue, pulled, askedAt);
     const delivery = pulled && { ...pulled, rank: rankOf(pulled) };
     const head = delivery && {
-      group: groupIn(delivery),
+      backlogKey: backlogKeyIn(delivery),
       rank: delivery.rank,
       isRedelivered: delivery.redelivered,
-      ageMs: Math.max(0, askedAt - (placeIn(delivery)?.movedAt ?? 0)),
+      ageMs: Math.max(0, askedAt - (rankStampIn(delivery)?.movedAt ?? 0)),
     };
-    driver.step({ kind: 'lane_read', lane, head: mayRun ? head : undefined });
+    driver.step({ kind: 'overflow_read', overflowQueue, head: mayRun ? head : undefined });
     return delivery;
   }
 
@@ -111,8 +111,8 @@ export class SpillLane implements LaneReader {
     const { take, giveBack, mayRun } = this.options;
     // Overflow messages have a header that names their tenant or key. A message without it is left over from when this
     // queue had another use, such as fair queuing, and goes back to the task queue.
-    const group = groupIn(delivery);
-    if (!mayRun || group === undefined) await giveBack(delivery);
-    else await take(delivery, { lane: this.queue, group });
+    const backlogKey = backlogKeyIn(delivery);
+    if (!mayRun || backlogKey === undefined) await giveBack(delivery);
+    else await take(delivery, { overflowQueue: this.queue, backlogKey });
   }
 }

@@ -1,12 +1,12 @@
 import type { EmitEvent, LaneShortage } from '../../../base/domain/events';
 import { laneOf } from '../../../base/domain/names';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
-import { type LaneRequest, lendSpillLanes, type Loan } from '../../queues/overflowQueues';
+import { type LoanRequest, lendOverflowQueues, type Loan } from '../../queues/overflowQueues';
 import { rememberLanes } from '../../queues/queues';
-import type { Lanes } from '../admission/driver';
+import type { OverflowLender } from '../admission/driver';
 import type { TriggerJobs } from '../setup/jobTable';
 import type { LaneAccess } from '../setup/laneAccess';
-import { SpillLane, type SpillLaneOptions } from './overflowQueue';
+import { OverflowQueue, type OverflowQueueOptions } from './overflowQueue';
 
 const RENEW_EVERY_MS = 5000;
 const LOAN_MS = 3 * RENEW_EVERY_MS;
@@ -20,7 +20,7 @@ const SHORTAGE_PAUSE_MS = 500;
 /** How long to wait before retrying an overflow queue that is missing or inaccessible. */
 const MISSING_PAUSE_MS = 10_000;
 
-export interface SpillLanesOptions extends SpillLaneOptions {
+export interface OverflowQueuesOptions extends OverflowQueueOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly queue: string;
@@ -40,13 +40,13 @@ export interface SpillLanesOptions extends SpillLaneOptions {
 }
 
 /**
- * Manages a session's overflow queues, with one `SpillLane` for each. In an overflow queue, the tasks of one group (a
- * tenant or key) wait in order, without blocking other tasks. The queue is declared when it is first needed. Redis
- * lends it to one group at a time, and the loan expires unless it is renewed. Every process reads all overflow queues
+ * Manages a session's overflow queues, with one `OverflowQueue` for each. In an overflow queue, the tasks of one
+ * tenant or key wait in order, without blocking other tasks. The queue is declared when it is first needed. Redis
+ * lends it to one backlog at a time, and the loan expires unless it is renewed. Every process reads all overflow queues
  * that it knows of, regardless of which process filled them.
  */
-export class SpillLanes implements Lanes {
-  private readonly lanes = new Map<number, SpillLane>();
+export class OverflowQueues implements OverflowLender {
+  private readonly readers = new Map<number, OverflowQueue>();
   /** For each overflow queue that was found missing, when to check for it again (`performance.now()`). */
   private readonly missing = new Map<number, number>();
   private readonly released: Loan[] = [];
@@ -55,7 +55,7 @@ export class SpillLanes implements Lanes {
 
   /** @param signal aborts when the consumer stops consuming or loses a RabbitMQ channel */
   constructor(
-    private readonly options: SpillLanesOptions,
+    private readonly options: OverflowQueuesOptions,
     private readonly signal: AbortSignal,
   ) {}
 
@@ -75,37 +75,38 @@ export class SpillLanes implements Lanes {
     this.caughtUp = caughtUp;
     const job = {
       everyMs: RENEW_EVERY_MS,
-      startsAtOnce: this.lanes.size > 0,
+      startsAtOnce: this.readers.size > 0,
       // No task starts while Redis is unavailable, so a failed renewal can wait.
       isQuiet: true,
       run: () => this.renew(),
     };
-    this.options.jobs.add('spillLanes', job, signal);
-    for (const lane of this.lanes.values()) this.read(lane);
+    this.options.jobs.add('overflowQueues', job, signal);
+    for (const reader of this.readers.values()) this.read(reader);
   }
 
-  named(queue: string): SpillLane | undefined {
-    return [...this.lanes.values()].find((lane) => lane.queue === queue);
+  named(queue: string): OverflowQueue | undefined {
+    return [...this.readers.values()].find((reader) => reader.queue === queue);
   }
 
-  async borrow(group: string): Promise<string | undefined> {
+  async borrow(backlogKey: string): Promise<string | undefined> {
     if (performance.now() < this.nextRequestAt) return undefined;
     try {
-      return await this.request(group);
+      return await this.request(backlogKey);
     } catch (error) {
       if (!this.signal.aborted) this.options.onLost(error);
       return undefined;
     }
   }
 
-  private async request(group: string): Promise<string | undefined> {
+  private async request(backlogKey: string): Promise<string | undefined> {
     const { redis, queueId, waitForRedis, access, emit } = this.options;
-    const request = this.requestFor(group);
-    const lend = () => lendSpillLanes(redis, queueId, this.loans(), request);
-    const { groups } = await waitForRedis(lend, this.signal);
+    const request = this.requestFor(backlogKey);
+    const lend = () => lendOverflowQueues(redis, queueId, this.loans(), request);
+    const { backlogs } = await waitForRedis(lend, this.signal);
     const isLendable = (lane: number) =>
       lane >= request.first && lane < request.first + request.count;
-    const [number] = [...groups].find(([lane, owner]) => owner === group && isLendable(lane)) ?? [];
+    const [number] =
+      [...backlogs].find(([lane, owner]) => owner === backlogKey && isLendable(lane)) ?? [];
     if (number === undefined) {
       this.nextRequestAt = performance.now() + SHORTAGE_PAUSE_MS;
       emit('lanes_exhausted', { reason: request.shortage });
@@ -113,15 +114,15 @@ export class SpillLanes implements Lanes {
     }
     if (!(await access.create(number))) {
       this.missing.set(number, performance.now() + MISSING_PAUSE_MS);
-      this.released.push({ lane: number, group, ms: 0 });
-      return await this.request(group);
+      this.released.push({ lane: number, backlogKey, ms: 0 });
+      return await this.request(backlogKey);
     }
     // The new overflow queue may raise the number of lane queues (`<queue>.lane.<n>`). Record that number in Redis, so
     // that monitoring includes the new queue, and triggers with other settings can find and drain it.
     await waitForRedis(() => rememberLanes(redis, queueId, number + 1), this.signal);
-    const lane = this.laneNumbered(number).queue;
-    emit('backlog_spilled', { group, lane });
-    return lane;
+    const { queue } = this.readerAt(number);
+    emit('backlog_spilled', { group: backlogKey, lane: queue });
+    return queue;
   }
 
   /**
@@ -129,12 +130,18 @@ export class SpillLanes implements Lanes {
    * numbers before the first missing queue. Publishers stop at that gap when they count waiting tasks, so they would
    * overlook tasks in later queues.
    */
-  private requestFor(group: string): LaneRequest {
+  private requestFor(backlogKey: string): LoanRequest {
     const { first, count: wanted, mayRun } = this.options;
     let count = 0;
     while (mayRun && count < wanted && !this.isMissing(first + count)) count += 1;
     const unusable: LaneShortage = mayRun ? 'not_declared' : 'consumer_timeout';
-    return { group, first, count, ms: LOAN_MS, shortage: count < wanted ? unusable : 'all_in_use' };
+    return {
+      backlogKey,
+      first,
+      count,
+      ms: LOAN_MS,
+      shortage: count < wanted ? unusable : 'all_in_use',
+    };
   }
 
   private isMissing(lane: number): boolean {
@@ -142,8 +149,8 @@ export class SpillLanes implements Lanes {
   }
 
   private loans(): Loan[] {
-    const open = [...this.lanes].flatMap(([lane, { group }]) =>
-      group === undefined ? [] : { lane, group, ms: LOAN_MS },
+    const open = [...this.readers].flatMap(([lane, { backlogKey }]) =>
+      backlogKey === undefined ? [] : { lane, backlogKey, ms: LOAN_MS },
     );
     return [...this.released.splice(0), ...open];
   }
@@ -154,20 +161,24 @@ export class SpillLanes implements Lanes {
   private async renew(): Promise<void> {
     const { redis, queueId, first, access, driver } = this.options;
     const loans = this.loans();
-    const { groups } = await lendSpillLanes(redis, queueId, loans);
+    const { backlogs } = await lendOverflowQueues(redis, queueId, loans);
     // Record the number of lane queues (`<queue>.lane.<n>`) again, in case Redis has lost its data.
     const highest = Math.max(...loans.map(({ lane }) => lane));
     if (loans.length > 0) await rememberLanes(redis, queueId, highest + 1);
-    for (const [number, owner] of groups) {
-      const lane = this.lanes.get(number);
+    for (const [number, owner] of backlogs) {
+      const reader = this.readers.get(number);
       const loan = loans.findLast((one) => one.lane === number);
       // If Redis has reassigned this overflow queue to another tenant or key, update the local owner. Tasks that the
       // previous owner left in the queue are still read.
-      if (lane?.group !== undefined && lane.group === loan?.group && owner) {
-        driver.step({ kind: 'lane_reassigned', lane: lane.queue, group: owner });
+      if (reader?.backlogKey !== undefined && reader.backlogKey === loan?.backlogKey && owner) {
+        driver.step({
+          kind: 'overflow_reassigned',
+          overflowQueue: reader.queue,
+          backlogKey: owner,
+        });
       }
-      if (lane || number < first || this.isMissing(number)) continue;
-      if (await access.exists(number)) this.laneNumbered(number);
+      if (reader || number < first || this.isMissing(number)) continue;
+      if (await access.exists(number)) this.readerAt(number);
       // The overflow queue does not exist. Mark it as missing only if it is unassigned: if Redis has assigned it to a
       // tenant or key, another process may be about to declare it.
       else if (!owner) this.missing.set(number, performance.now() + MISSING_PAUSE_MS);
@@ -175,29 +186,30 @@ export class SpillLanes implements Lanes {
   }
 
   /** Returns the reader for an existing overflow queue, creating and starting the reader if necessary. */
-  private laneNumbered(number: number): SpillLane {
-    const known = this.lanes.get(number);
+  private readerAt(number: number): OverflowQueue {
+    const known = this.readers.get(number);
     if (known) return known;
-    const lane = this.create(number);
-    this.read(lane);
-    return lane;
+    const reader = this.create(number);
+    this.read(reader);
+    return reader;
   }
 
-  private read(lane: SpillLane): void {
+  private read(reader: OverflowQueue): void {
     const { signal } = this;
     this.caughtUp
-      ?.then(() => lane.read())
+      ?.then(() => reader.read())
       .catch((error: unknown) => signal.aborted || this.options.onLost(error));
   }
 
-  private create(number: number): SpillLane {
+  private create(number: number): OverflowQueue {
     const queue = laneOf(this.options.queue, number);
-    const lane = new SpillLane(queue, this.options, this.signal, (group) => {
-      if (group !== undefined && lane.group === undefined)
-        this.released.push({ lane: number, group, ms: RELEASE_MS });
-      this.options.jobs.request('spillLanes');
+    const reader = new OverflowQueue(queue, this.options, this.signal, (backlogKey) => {
+      if (backlogKey !== undefined && reader.backlogKey === undefined) {
+        this.released.push({ lane: number, backlogKey, ms: RELEASE_MS });
+      }
+      this.options.jobs.request('overflowQueues');
     });
-    this.lanes.set(number, lane);
-    return lane;
+    this.readers.set(number, reader);
+    return reader;
   }
 }

@@ -8,13 +8,13 @@ import { ConsumerChannel, TRANSIT_MS } from '../../../base/rabbitmq/consumerChan
 import { MAX_CAPACITY } from '../admission/scheduler/overflow';
 import type { SessionChannel } from '../delivery/deliveries';
 import type { TenantRouter } from './fairQueues';
-import type { SpillLanesOptions } from './overflowQueues';
+import type { OverflowQueuesOptions } from './overflowQueues';
 import { maxUnackedFor } from './readAhead';
 import { Redeliveries } from './redeliveries';
 import {
-  createSpillLanes,
+  createOverflowQueues,
   type Open,
-  openLanes,
+  openFairQueues,
   openQueue,
   openTaskLane,
   type SessionContext,
@@ -24,7 +24,7 @@ export interface SessionOptions {
   readonly ctx: SessionContext;
   readonly consumerTimeoutMs: number | undefined;
   readonly router: TenantRouter;
-  readonly spillLanes: Pick<SpillLanesOptions, 'access' | 'count'> & {
+  readonly overflowQueues: Pick<OverflowQueuesOptions, 'access' | 'count'> & {
     /** Indexes of the overflow queues that already exist in RabbitMQ. */
     readonly existing: readonly number[];
   };
@@ -126,7 +126,7 @@ export async function openSession(
           // The previous trigger may have had the largest backlog.
           maxHeld: maxUnackedFor(ctx.settings.prefetch, MAX_CAPACITY),
           isExclusive: topology.mode !== 'declare',
-          isForwarded: router.lanes > 0 || options.hasTaskLane,
+          isForwarded: router.fairQueues > 0 || options.hasTaskLane,
           transitMs,
           signal,
           pass,
@@ -154,10 +154,10 @@ export async function openSession(
     const caughtUp = Promise.resolve(redeliveries?.start(consumerChannel)).then(() => passed);
     return { consumerChannel, channel, caughtUp, passed: () => passed };
   };
-  const first = options.hasTaskLane ? 1 : router.lanes;
+  const first = options.hasTaskLane ? 1 : router.fairQueues;
   const onLost = (error: unknown) => void lost(messageOf(error));
-  const { existing, ...lending } = options.spillLanes;
-  const spillLanes = createSpillLanes(open, ctx, { ...lending, first, onLost }, signal);
+  const { existing, ...lending } = options.overflowQueues;
+  const overflowQueues = createOverflowQueues(open, ctx, { ...lending, first, onLost }, signal);
   const cancel = async () => {
     const canceling = Promise.all(opened.map((one) => one.cancel()));
     await closeWithTimeout(canceling.then(() => ctx.conversations?.finish()));
@@ -165,12 +165,12 @@ export async function openSession(
   };
   const opening = (async () => {
     await autoPrefetch.prepare();
-    await spillLanes.prepare(existing);
+    await overflowQueues.prepare(existing);
     const { caughtUp } =
-      router.lanes > 0
-        ? await openLanes(open, ctx, router, signal)
+      router.fairQueues > 0
+        ? await openFairQueues(open, ctx, router, signal)
         : await (options.hasTaskLane ? openTaskLane : openQueue)(open, ctx, signal);
-    spillLanes.start(caughtUp);
+    overflowQueues.start(caughtUp);
   })();
   let isPausing = false;
   controls.onChange(async () => {

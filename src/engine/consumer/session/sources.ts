@@ -12,9 +12,9 @@ import type { Deliveries, SessionChannel } from '../delivery/deliveries';
 import { fitsBrokerTimeout } from '../setup/registeredSettings';
 import type { AutoPrefetch } from './autoPrefetch';
 import type { ControlWatcher } from './controlWatcher';
-import { LanePoller, type TenantRouter } from './fairQueues';
+import { FairQueuePoller, type TenantRouter } from './fairQueues';
 import type { HandBack } from './handBack';
-import { SpillLanes, type SpillLanesOptions } from './overflowQueues';
+import { OverflowQueues, type OverflowQueuesOptions } from './overflowQueues';
 import { ReadAhead } from './readAhead';
 
 /*
@@ -41,7 +41,7 @@ const CHECK_TASK_LANE_MS = 2000;
 
 /** The consumer components needed by a session (one period of consuming on a RabbitMQ connection). */
 export interface SessionContext extends Pick<
-  SpillLanesOptions,
+  OverflowQueuesOptions,
   'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'driver' | 'setAside' | 'jobs'
 > {
   readonly settings: ConsumerSettings;
@@ -176,7 +176,7 @@ async function emptyQueue(
   return { caughtUp };
 }
 
-export async function openLanes(
+export async function openFairQueues(
   open: Open,
   ctx: SessionContext,
   router: TenantRouter,
@@ -185,8 +185,9 @@ export async function openLanes(
   const { settings, autoPrefetch, driver, deliveries, setAside, jobs } = ctx;
   const { queue } = settings.topology;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
-  for (let lane = 0; lane < router.lanes; lane += 1) setAside.reads(laneOf(queue, lane), signal);
-  const poller = new LanePoller({
+  for (let lane = 0; lane < router.fairQueues; lane += 1)
+    setAside.reads(laneOf(queue, lane), signal);
+  const poller = new FairQueuePoller({
     router,
     settings,
     slots: () => autoPrefetch.prefetch + Math.min(driver.size, driver.capacity),
@@ -203,7 +204,7 @@ export async function openLanes(
   const { caughtUp } = await emptyQueue(open, ctx, async (delivery, sourceChannel) => {
     let lane = 0;
     const choose = (task: Task) => {
-      lane = router.laneOf(task);
+      lane = router.fairQueueOf(task);
       return laneOf(queue, lane);
     };
     if (await deliveries.route(delivery, sourceChannel, choose)) poller.filled(lane);
@@ -216,8 +217,8 @@ export async function openLanes(
   return { caughtUp };
 }
 
-/** Creates `SpillLanes`, the manager of the overflow queues. Their channel is opened on the first read. */
-export function createSpillLanes(
+/** Creates `OverflowQueues`, the manager of the overflow queues. Their channel is opened on the first read. */
+export function createOverflowQueues(
   open: Open,
   {
     settings,
@@ -235,9 +236,9 @@ export function createSpillLanes(
     first,
     count,
     onLost,
-  }: Pick<SpillLanesOptions, 'access' | 'first' | 'count' | 'onLost'>,
+  }: Pick<OverflowQueuesOptions, 'access' | 'first' | 'count' | 'onLost'>,
   signal: AbortSignal,
-): SpillLanes {
+): OverflowQueues {
   const { queue } = settings.topology;
   let opening: ReturnType<Open> | undefined;
   const opened = () => (opening ??= open(queue, 0, () => undefined));
@@ -249,7 +250,7 @@ export function createSpillLanes(
     const known = await deliveries.verify(delivery, channel);
     if (known) await use(known, channel);
   };
-  const lanes: SpillLanesOptions = {
+  const lanes: OverflowQueuesOptions = {
     redis,
     queueId,
     waitForRedis,
@@ -274,5 +275,5 @@ export function createSpillLanes(
     giveBack: (delivery) =>
       verified(delivery, (known, channel) => deliveries.route(known, channel, () => queue)),
   };
-  return new SpillLanes(lanes, signal);
+  return new OverflowQueues(lanes, signal);
 }

@@ -121,7 +121,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
       waitForRedis,
       ids,
       lists,
-      deduplicationMs: 2 * settings.deduplicationMs,
+      recordTtlMs: 2 * settings.deduplicationMs,
       expectsOutputs: host.reportsOutputs,
     }),
     publisher,

@@ -142,7 +142,7 @@ function failed(
       return deadLetter('execution_failed', error.message, error);
     case 'closed': {
       // Treat a Retry-After of 0 (a date in the past) as absent.
-      const retryAfterMs = Math.min(error.retryAfterMs || Infinity, CLOSED_MS);
+      const retryAfterMs = Math.min(error.retryAfterMs || Infinity, OUT_OF_CREDIT_DELAY_MS);
       const delayMs = retryDelay({ ...error, retryAfterMs }, given, true);
       if (error.message.includes(PAUSED_BY_A_PERSON)) return postpone(error, given, delayMs);
       return retryForFree(error, given, delayMs) ?? retry(error, given, delayMs);
@@ -177,7 +177,7 @@ export function outageReleaseMs(
  * Retry delay when the LLM provider's credits or spend limit are exhausted. It matches the interval at which the rate
  * limiter tests whether the provider accepts requests again.
  */
-const CLOSED_MS = 10 * 60_000;
+const OUT_OF_CREDIT_DELAY_MS = 10 * 60_000;
 
 function retryInOutage(error: RunError, given: RetryContext): NextState | undefined {
   if (!(given.isOutage || given.isEarly) || !isServerUnavailable(error)) return undefined;

@@ -32,7 +32,7 @@ export interface DeclaredQueues {
    * Indexes of the overflow queues that exist and are readable. If the user has lowered the Fair Queues setting, the
    * leftover queues are included too, because they may still hold tasks.
    */
-  readonly spillLanes: readonly number[];
+  readonly overflowQueues: readonly number[];
   /**
    * Whether tasks wait in a single lane queue (`<queue>.lane.0`), so that they do not block incoming conversation
    * messages. False if tasks are already moved to fair queues by tenant or priority.
@@ -58,7 +58,7 @@ export async function declareQueues(
   const hasTaskLane = hasConversations && wanted === 0 && (await declareTaskLane(to));
   const lanes = hasTaskLane ? 1 : wanted;
   const known = await rememberLanes(redis, queueId, lanes).catch(() => lanes);
-  return { delays, hasTaskLane, spillLanes: await existingLanes(to, lanes, known) };
+  return { delays, hasTaskLane, overflowQueues: await existingLanes(to, lanes, known) };
 }
 
 /**

@@ -18,7 +18,7 @@ const JOBS = {
   /** Adjusts the prefetch to rate limits and outages. Each session has its own job. */
   prefetch: 'closing',
   /** Renews the loans of overflow queues, and finds those that other triggers use. Each session has its own job. */
-  spillLanes: 'closing',
+  overflowQueues: 'closing',
   /** Notices when the task lane is empty, so that no task waits for a lost message. Each session has its own job. */
   taskLane: 'closing',
 

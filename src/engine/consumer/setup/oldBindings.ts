@@ -109,8 +109,10 @@ async function leaveQueue(
     if (isKnown || !queues.get(before.queue)?.consumers) {
       const without = { ...before, exchange: undefined };
       // In Verify Only mode the topology is managed externally, so leave the bindings alone.
-      const isOwned = topology.mode === 'verify';
-      const old = isOwned ? [] : unbindPlan(before, without, Object.values(others).map(read));
+      const isManagedExternally = topology.mode === 'verify';
+      const old = isManagedExternally
+        ? []
+        : unbindPlan(before, without, Object.values(others).map(read));
       await declare(model, old, 'declare', broker);
       await redis.ask((client) => client.hdel(redis.keys.topologies(queue.queueId), name));
       if (isShared) return undefined;

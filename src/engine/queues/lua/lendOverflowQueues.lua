@@ -1,14 +1,14 @@
--- Assigns a task queue's overflow queues (`SpillLane` in TypeScript). Each holds one group of waiting tasks: the tasks
--- of one tenant, or the tasks with one idempotency key. An assignment ("loan") expires unless a process renews it.
+-- Assigns a task queue's overflow queues. Each holds one backlog: the waiting tasks of one tenant, or those with one
+-- idempotency key. An assignment ("loan") expires unless a process renews it.
 -- Consumers also read unassigned overflow queues, so losing the assignments loses no task.
 --
 -- KEY.loans: a hash, with expiry times as Unix time in ms. Its fields are:
---   - an overflow queue's index: `<expiry> <group>`. The field is kept after it expires, to tell other processes that
---     the queue exists.
---   - `shortage`: `<expiry> <reason>`, set when a group found no free overflow queue
+--   - an overflow queue's index: `<expiry> <backlog key>`. The field is kept after it expires, to tell other processes
+--     that the queue exists.
+--   - `shortage`: `<expiry> <reason>`, set when a backlog found no free overflow queue
 -- ARG.loans: the loans to renew or shorten
--- The other arguments are a `LaneRequest`, and are nil if no group needs an overflow queue.
--- Reply: each field's name, followed by its group or reason ('' if expired).
+-- The other arguments are a `LoanRequest`, and are nil if no backlog needs an overflow queue.
+-- Reply: each field's name, followed by its backlog key or reason ('' if expired).
 -- include base/redis/clock
 local SHORTAGE_MS, TTL_MS = 2 * 60000, 7 * 86400000
 local owners = {}
@@ -26,16 +26,16 @@ end
 
 for _, loan in ipairs(ARG.loans) do
   local owner = owners[loan.lane] or ''
-  if owner == '' or owner == loan.group then set(loan.lane, loan.group, loan.ms) end
+  if owner == '' or owner == loan.backlogKey then set(loan.lane, loan.backlogKey, loan.ms) end
 end
 
-if ARG.group then
+if ARG.backlogKey then
   local own, free
   for number = ARG.first + ARG.count - 1, ARG.first, -1 do
     local lane = int(number)
-    if owners[lane] == ARG.group then own = lane elseif (owners[lane] or '') == '' then free = lane end
+    if owners[lane] == ARG.backlogKey then own = lane elseif (owners[lane] or '') == '' then free = lane end
   end
-  if own or free then set(own or free, ARG.group, ARG.ms) else set('shortage', ARG.shortage, SHORTAGE_MS) end
+  if own or free then set(own or free, ARG.backlogKey, ARG.ms) else set('shortage', ARG.shortage, SHORTAGE_MS) end
 end
 
 local reply = {}

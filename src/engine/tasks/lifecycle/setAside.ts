@@ -2,7 +2,7 @@ import { ClosedError } from '../../../base/core/errors';
 import { currentTime, DAY_MS } from '../../../base/core/time';
 import { type Delivery, type Rank, wasReturned } from '../../../base/domain/message';
 import type { Task, Whereabouts } from '../../../base/domain/task';
-import { placeIn, queuedAtOf, withPlace } from '../../../base/messages/rank';
+import { rankStampIn, queuedAtOf, withRankStamp } from '../../../base/messages/rank';
 import { Batcher, batchWithFallback } from '../../../base/redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
 import { reserveMemory } from '../../../base/redis/memory';
@@ -73,7 +73,7 @@ export class SetAside {
       if (!(await this.lastWrite)) throw new ClosedError('closed');
       const movedAt = currentTime();
       const queuedAt = lane === TASK_QUEUE ? movedAt + delayMs : queuedAtOf(task);
-      const result = await publish(withPlace(task, { rank, queuedAt, movedAt }));
+      const result = await publish(withRankStamp(task, { rank, queuedAt, movedAt }));
       if (performance.now() - startedAt > SLOW_MS)
         await this.batcher.call({ ...move, isCorrection: true });
       return result;
@@ -103,7 +103,7 @@ export class SetAside {
   hasRead(lane: string, delivery: Delivery | undefined, askedAt: number): void {
     if (!this.readUpTo.has(lane)) return;
     // Redeliveries come in any order.
-    const time = delivery ? !wasReturned(delivery) && placeIn(delivery)?.movedAt : askedAt;
+    const time = delivery ? !wasReturned(delivery) && rankStampIn(delivery)?.movedAt : askedAt;
     this.readUpTo.set(lane, time || 0);
   }
 

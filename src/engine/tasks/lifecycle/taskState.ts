@@ -104,7 +104,8 @@ export const finishTasksScript = luaScript(__dirname, 'finishTasks', {
 export interface TaskStateStoreOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
-  readonly deduplicationMs: number;
+  /** How long the record of a finished task is kept. */
+  readonly recordTtlMs: number;
   readonly waitForRedis: WaitForRedis;
   readonly ids: IdWriter;
   readonly lists: ListWriter;
@@ -203,7 +204,7 @@ export class TaskStateStore {
       failedAttempts: retry.attempt - 1,
       snoozes: retry.snoozes,
       fingerprint: task.fingerprint,
-      ttlMs: this.options.deduplicationMs,
+      ttlMs: this.options.recordTtlMs,
       entry,
       envelope: copy.status === 'stored' ? copy.json : '',
       taskKey: task.key,
@@ -256,7 +257,7 @@ export class TaskStateStore {
     deadLetterRecord: DeadLetterRecord,
     by: TaskOutcomeKind,
   ): Promise<RecordResult> {
-    const { redis, waitForRedis, deduplicationMs: ttlMs, lists } = this.options;
+    const { redis, waitForRedis, recordTtlMs: ttlMs, lists } = this.options;
     const { messageId, fingerprint } = task;
     const keys = { task: this.keyOf(task) };
     const args = { ...deadLetterRecord, fence: lease.fence, messageId, fingerprint, ttlMs, by };
@@ -289,13 +290,13 @@ export class TaskStateStore {
   }
 
   private async finishAll(entries: readonly Finish[]): Promise<FinishReply[]> {
-    const { redis, deduplicationMs, expectsOutputs, lists } = this.options;
+    const { redis, recordTtlMs, expectsOutputs, lists } = this.options;
     const tasks = entries.map(({ task }) => this.keyOf(task));
     const finishes: string[] = [];
     for (const { lease, task, by } of entries)
       finishes.push(String(lease.fence), task.fingerprint, by, task.messageId);
     const notReported = expectsOutputs ? NOT_REPORTED : undefined;
-    const args = { ttlMs: deduplicationMs, notReported, finishes };
+    const args = { ttlMs: recordTtlMs, notReported, finishes };
     const replies = await finishTasksScript.run(redis, { tasks }, args);
     entries.forEach(({ task }, at) =>
       replies[at] === 'done' ? lists.succeeded(task) : lists.changed(task.key),

@@ -105,7 +105,7 @@ export const QUEUE_PROBLEMS = {
   },
   lanes_exhausted: {
     severity: 'warning',
-    ...perQueue(exhaustedLanes),
+    ...perQueue(exhaustedOverflowQueues),
     description: 'No spill lane is available for the backlog of a tenant or key',
     alert: { label: 'Lanes Exhausted' },
     metric: { name: 'queue_lanes_exhausted' },
@@ -237,18 +237,19 @@ function missingTopology({ queue, missing }: QueueSnapshot, { snapshot }: RuleCo
   };
 }
 
-function exhaustedLanes(seen: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
-  const { queue, laneShortage, missingLane } = seen;
-  const missing = missingLane === undefined ? '' : ` Queue "${missingLane}" is missing.`;
+function exhaustedOverflowQueues(seen: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
+  const { queue, overflowShortage, missingOverflowQueue } = seen;
+  const missing =
+    missingOverflowQueue === undefined ? '' : ` Queue "${missingOverflowQueue}" is missing.`;
   return {
-    condition: ifRecorded(snapshot, laneShortage),
-    text: laneShortage
+    condition: ifRecorded(snapshot, overflowShortage),
+    text: overflowShortage
       ? `Queue "${queue}" has no spill lane available for a backlog.`
       : `Queue "${queue}" has enough spill lanes.`,
     detail:
-      laneShortage &&
+      overflowShortage &&
       `A tenant's tasks may run out of order, and tasks that reuse a key block the queue.${missing}`,
-    hint: laneShortage ? SHORTAGE_REMEDIES[laneShortage] : '',
+    hint: overflowShortage ? SHORTAGE_REMEDIES[overflowShortage] : '',
   };
 }
 

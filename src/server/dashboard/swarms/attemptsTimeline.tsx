@@ -41,7 +41,7 @@ export const AttemptsTimeline: FC<AttemptsTimelineProps> = ({ attempts, sentAt, 
     return <text class={`ink ${TONES[outcome]}`} x={axis.x(at)} y="3">{`#${number}`}</text>;
   });
   return (
-    <figure class="lane attempts">
+    <figure class="track attempts">
       <svg
         height="56"
         role="img"

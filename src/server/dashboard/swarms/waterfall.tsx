@@ -128,7 +128,7 @@ export const Waterfall: FC<{ context: RowContext; outline: Outline; selection: S
             <th scope="col" class="status">
               State
             </th>
-            <th scope="col" class="lane">
+            <th scope="col" class="track">
               <span class="hidden">Time since the start</span>
               <Ruler axis={axis} present={present} />
             </th>
@@ -147,7 +147,7 @@ export const Waterfall: FC<{ context: RowContext; outline: Outline; selection: S
               now={now}
               isFocused={line.id === focus}
               fold={line.below.length > 0 && foldOf(line)}
-              lane={<Lane line={line} axis={axis} present={present} />}
+              track={<Track line={line} axis={axis} present={present} />}
             />
           ))}
         </tbody>
@@ -239,12 +239,12 @@ const Fold: FC<{ line: Line; isFolded: boolean; href: string }> = ({ line, isFol
   );
 };
 
-const Row: FC<{ line: Line; now: number; isFocused: boolean; fold: Child; lane: Child }> = ({
+const Row: FC<{ line: Line; now: number; isFocused: boolean; fold: Child; track: Child }> = ({
   line,
   now,
   isFocused,
   fold,
-  lane,
+  track,
 }) => {
   const { id, name, href, look, twigs, usage } = line;
   const Name = href ? 'a' : 'span';
@@ -270,7 +270,7 @@ const Row: FC<{ line: Line; now: number; isFocused: boolean; fold: Child; lane: 
       <td class="status">
         <span class={look.tone === 'done' ? 'muted' : `ink ${look.tone}`}>{look.label}</span>
       </td>
-      <td class="lane">{lane}</td>
+      <td class="track">{track}</td>
       <td class="number took muted">{duration(durationOf(line, now))}</td>
       <td class={usage ? 'number' : 'number muted'} title={usage && formatCost(usage)}>
         {fold && usage ? <b>{shortCost(usage)}</b> : shortCost(usage)}
@@ -295,7 +295,7 @@ function shortCost(usage: UsageReport | undefined): string {
   return sign + (cost >= 0.01 && cost < 100 ? `$${cost.toFixed(3)}` : formatDollars(cost));
 }
 
-const Lane: FC<OnAxis & { line: Line }> = ({ line, axis, present }) => {
+const Track: FC<OnAxis & { line: Line }> = ({ line, axis, present }) => {
   const { spans, note, retryAt, look } = line;
   const end = Math.max(0, ...spans.map(({ to }) => to));
   const description = [

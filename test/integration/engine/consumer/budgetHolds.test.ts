@@ -10,7 +10,7 @@ import { getTask } from '../../../../src';
 import {
   childIn,
   FAILED,
-  groupIn,
+  backlogKeyIn,
   hostOf,
   liveToken,
   report,
@@ -217,7 +217,7 @@ test("held children are canceled at their group's deadline, and do not run after
     request: (at) => childIn('work', at),
     settings: { deadlineMs: 2000 },
   });
-  expect(groupIn(await parents.join())).toMatchObject({ closed_by: 'deadline', open: 20 });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ closed_by: 'deadline', open: 20 });
   await eventually(async () => {
     const children = (await world.keys.tasks()).filter((key) => key.includes(':task:child-'));
     const records = await Promise.all(children.map((key) => world.keys.hash(key)));

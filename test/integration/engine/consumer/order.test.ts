@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { laneForTenant } from '../../../../src/engine/consumer/session/fairQueues';
+import { fairQueueForTenant } from '../../../../src/engine/consumer/session/fairQueues';
 import type { ConsumerOptions } from '../../../../src/base/domain/settings';
 import type { DeliveryItem } from '../../../../src/base/domain/host';
 import type { RunEnd } from '../../../../src/base/domain/outcome';
@@ -12,7 +12,8 @@ const world = useServers();
 const LANES = 4;
 /** One tenant name per fair queue: `TENANTS[i]` is routed to queue `i`. */
 const TENANTS = Array.from({ length: LANES }, (_, lane) => {
-  for (let n = 0; ; n += 1) if (laneForTenant(`tenant-${n}`, LANES) === lane) return `tenant-${n}`;
+  for (let n = 0; ; n += 1)
+    if (fairQueueForTenant(`tenant-${n}`, LANES) === lane) return `tenant-${n}`;
 });
 const [LARGE, SMALL] = TENANTS as [string, string];
 
@@ -80,7 +81,7 @@ const largeBefore = ({ ran }: OrderedHost, id: string) =>
 test.each([LARGE, '__proto__'])(
   'a large backlog from a tenant named "%s" does not starve a tenant with few tasks',
   async (large) => {
-    const small = laneForTenant(large, LANES) === 1 ? LARGE : SMALL;
+    const small = fairQueueForTenant(large, LANES) === 1 ? LARGE : SMALL;
     const { host, settled } = await filled(async () => {
       await sendMany(large, 40);
       await sendMany(small, 5);

@@ -1,4 +1,4 @@
-import { readSpillLanes } from '../../../../src/engine/queues/overflowQueues';
+import { readOverflowQueues } from '../../../../src/engine/queues/overflowQueues';
 import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
 import { getTask } from '../../../../src';
 import { HOUR_MS } from '../../../../src/base/core/time';
@@ -21,7 +21,7 @@ import { useKillableProcesses } from './crashes/killableProcess';
 
 /*
  * A backlog is the set of tasks that wait for the same tenant's limit or the same key. When it outgrows the trigger's
- * in-memory capacity, it moves to an overflow queue in RabbitMQ (`SpillLane`), so that other tasks are not blocked.
+ * in-memory capacity, it moves to an overflow queue in RabbitMQ (`OverflowQueue`), so that other tasks are not blocked.
  */
 
 const startKillableProcess = useKillableProcesses();
@@ -37,7 +37,7 @@ async function start(options: TriggerOptions = {}, host = new GatedHost()) {
 }
 
 const shortage = async () =>
-  (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).shortage;
+  (await withRedis(world.redis, (redis) => readOverflowQueues(redis, 'q'))).shortage;
 const drained = () => eventually(async () => expect(await messages()).toBe(0));
 
 const FOR_TENANT = { waitsFor: 'tenant' } as const;
@@ -165,9 +165,9 @@ describe("a tenant's backlog", () => {
     await tasks('t', 100);
     const { lane } = await event('backlog_spilled');
     await world.plain.waitForDepth(lane, 98);
-    await holds(1, { ...FOR_TENANT, fromLane: lane });
+    await holds(1, { ...FOR_TENANT, fromOverflowQueue: lane });
     const urgent = await tasks('t', 6, { from: 1000, priority: 9 });
-    await holds(urgent.length, { ...FOR_TENANT, fromLane: undefined });
+    await holds(urgent.length, { ...FOR_TENANT, fromOverflowQueue: undefined });
     const ran = await host.release().ran('t', 106);
     expect(ran.slice(0, 4)).toEqual(['t/0', 't/1000', 't/1001', 't/1']);
     expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
@@ -239,7 +239,7 @@ describe("a tenant's backlog", () => {
     await inLane(0, 48);
     await host.release((name) => name.startsWith('a')).ran('a', 50);
     const groups = async () =>
-      (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).groups;
+      (await withRedis(world.redis, (redis) => readOverflowQueues(redis, 'q'))).backlogs;
     await eventually(async () => expect((await groups()).get(0)).toBe(''));
     const sent = await tasks('b', 50);
     await inLane(0, 48);

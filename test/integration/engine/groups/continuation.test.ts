@@ -11,7 +11,7 @@ import {
   childrenOf,
   consumeWith,
   declareQueue,
-  groupIn,
+  backlogKeyIn,
   liveToken,
   PARENTS,
   report,
@@ -145,7 +145,7 @@ test("a child task that itself uses Run in Parallel reports its own result to it
     await report(world, item, { kind: 'complete', result: { pages: 3 } });
     return SUCCEEDED;
   });
-  expect(groupIn(await parents.join())).toMatchObject({ closed_by: 'all', done: 1 });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ closed_by: 'all', done: 1 });
   expect(await childrenOf(world, await parents.group)).toMatchObject([{ result: { pages: 3 } }]);
 });
 

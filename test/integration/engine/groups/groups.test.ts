@@ -15,7 +15,7 @@ import {
   CHILDREN,
   childrenOf,
   consumeWith,
-  groupIn,
+  backlogKeyIn,
   declareQueue,
   fanOutFrom,
   groupOf,
@@ -61,7 +61,7 @@ test('with first_success, the first successful child triggers the join task, and
   );
   await children.settled(6);
   expect(children.host.runs).toHaveLength(2);
-  expect(groupIn(await parents.join())).toMatchObject({
+  expect(backlogKeyIn(await parents.join())).toMatchObject({
     closed_by: 'enough',
     done: 1,
     dead_lettered: 1,
@@ -93,7 +93,7 @@ test.each([
       async ({ ref }) => Promise.resolve(ends[Number(String(ref).slice(-1))]),
       { prefetch: 1 },
     );
-    expect(groupIn(await parents.join())).toMatchObject(counts);
+    expect(backlogKeyIn(await parents.join())).toMatchObject(counts);
     await children.settled(4);
     expect(children.host.runs).toHaveLength(4);
     expect(await groupOf(world, await parents.group)).toMatchObject({
@@ -129,7 +129,7 @@ test('the join task is sent at the deadline, and a child that ends afterwards is
   const parents = await startParents(world, { count: 3 });
   await children.settled(2);
   await passDeadline();
-  expect(groupIn(await parents.join())).toMatchObject({
+  expect(backlogKeyIn(await parents.join())).toMatchObject({
     closed_by: 'deadline',
     done: 2,
     open: 1,
@@ -173,7 +173,7 @@ test('after an interrupted fan-out, the join is sent at the deadline and counts 
   await parents.event('group_joined');
   await host.started(2);
   const [join] = host.runs[1]?.items ?? [];
-  expect(groupIn(join as DeliveryItem)).toMatchObject({
+  expect(backlogKeyIn(join as DeliveryItem)).toMatchObject({
     closed_by: 'deadline',
     done: 4,
     unpublished: 6,
@@ -226,7 +226,7 @@ test('a child may repeat its fan-out, but a second fan-out from another node is 
   });
   await world.consume({ queue: CHILDREN }, host);
   await world.consume({ queue: 'nested' });
-  expect(groupIn(await parents.join())).toMatchObject({ done: 1, total: 1 });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ done: 1, total: 1 });
   expect(answers).toEqual(['known: true', expect.stringMatching(/has already fanned out "\w+"/)]);
 });
 
@@ -267,7 +267,7 @@ test.each([
         },
       ),
     );
-    expect(groupIn(await parents.join())).toMatchObject(counts);
+    expect(backlogKeyIn(await parents.join())).toMatchObject(counts);
     const pendingOutcomes = new Keys(world.keys.prefix).pendingOutcomes(queueId);
     for (let left = 1; left > 0;) left = await world.keys.client.scard(pendingOutcomes);
   },

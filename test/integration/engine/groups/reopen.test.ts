@@ -20,7 +20,7 @@ import {
   FAILED,
   fanOutFrom,
   type FanOutPlan,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   handOffFrom,
   liveToken,
@@ -97,7 +97,7 @@ test('a child that is replayed while its group is open is awaited, even after a 
   await workers.end(0);
   const usage = { calls: 2, cost_usd: 0.75 };
   const counts = { done: 2, dead_lettered: 0, open: 0, failures: [] };
-  expect(groupIn(await parents.join())).toMatchObject({ ...counts, usage });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ ...counts, usage });
   expect((await childrenOf(world, group))[0]).toMatchObject({ result: 'fixed', usage });
 });
 
@@ -160,7 +160,7 @@ test('a child whose replay cannot be published is counted as failed again', asyn
     {},
   );
   expect(result).toMatchObject({ replayed: 0, failed: 1 });
-  expect(groupIn(await parents.join())).toMatchObject({
+  expect(backlogKeyIn(await parents.join())).toMatchObject({
     dead_lettered: 1,
     failures: [{ index: 0, end: 'dead_lettered', message: 'there is no such page' }],
   });
@@ -180,7 +180,7 @@ test.each([
     expect(await groupOf(world, group)).toMatchObject({ state: 'open', open: 1 });
     if (repair === 'discarding') await discardAll();
     else await replayAll().then(() => workers.end(0));
-    expect(groupIn(await parents.join())).toMatchObject(counts);
+    expect(backlogKeyIn(await parents.join())).toMatchObject(counts);
   },
 );
 
@@ -195,7 +195,11 @@ test('a dead-lettered child that succeeds without a replay counts as done while 
   const { workers, parents, failed } = await startWithFailure();
   await report(world, failed, { kind: 'complete', result: 'retried in n8n' });
   await workers.end(1);
-  expect(groupIn(await parents.join())).toMatchObject({ done: 2, dead_lettered: 0, failures: [] });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({
+    done: 2,
+    dead_lettered: 0,
+    failures: [],
+  });
 });
 
 test('a child can be replayed to another queue and hand off there, and the replay of its successor counts', async () => {
@@ -208,7 +212,7 @@ test('a child can be replayed to another queue and hand off there, and the repla
   expect(await replayAll({}, 'experts')).toMatchObject({ replayed: 1, too_late: 0 });
   await workers.end(1);
   await experts.end(0);
-  expect(groupIn(await parents.join())).toMatchObject({ done: 2, dead_lettered: 0 });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ done: 2, dead_lettered: 0 });
 });
 
 test('a child whose replay is dropped by the queue in which it failed first is counted as failed again', async () => {

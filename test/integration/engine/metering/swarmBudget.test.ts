@@ -10,7 +10,7 @@ import {
   declareQueue,
   type FanOutPlan,
   fanOutFrom,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   liveToken,
   PARENTS,
@@ -101,7 +101,7 @@ test('`swarm_usage` includes grandchildren and join tasks, while `usage` covers 
   expect((await reportOf(nested)).swarm_usage).toMatchObject({ cost_usd: 0.5 });
   const ofGroup = { usage: { cost_usd: 0.3 }, swarm_usage: { cost_usd: 0.6 } };
   expect(await groupOf(world, group)).toMatchObject(ofGroup);
-  expect(groupIn(join)).toMatchObject(ofGroup);
+  expect(backlogKeyIn(join)).toMatchObject(ofGroup);
   const children = await childrenOf(world, group);
   expect(children.map(({ swarm_usage: all }) => all?.cost_usd)).toEqual([0.5, undefined]);
 });

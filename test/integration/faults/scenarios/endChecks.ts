@@ -6,7 +6,7 @@ import { getTask } from '../../../../src';
 import type { Receiver } from '../../../support/mocks/receiver';
 import type { World } from '../../../support/engine/world';
 import type { Journal } from './journal';
-import { MAX_SPILL_LANES, QUEUE } from './plan';
+import { MAX_OVERFLOW_QUEUES, QUEUE } from './plan';
 
 /* Checks of the state that a scenario must reach once its faults have stopped. Each returns what is still missing. */
 
@@ -97,7 +97,7 @@ export function wrongCallbacks(receiver: Receiver, journal: Journal): string[] {
  * The most lane queues (`<queue>.lane.<n>`) that a scenario can have: two fair queues with two priorities each, plus
  * the overflow queues.
  */
-const MAX_LANES = 4 + MAX_SPILL_LANES;
+const MAX_LANES = 4 + MAX_OVERFLOW_QUEUES;
 /**
  * How many delay queue levels to check. Levels up to 2^12 x 100 ms hold retries and backup copies of chat messages.
  * Higher levels hold the timeout messages of Wait nodes, which stay for days.

@@ -2,7 +2,7 @@ import type { ConsumerOptions, ConversationOptions } from '../../../../src/base/
 import { seededChance } from '../../../support/llm/provider/chance';
 
 export const QUEUE = 'work';
-export const MAX_SPILL_LANES = 4;
+export const MAX_OVERFLOW_QUEUES = 4;
 
 /** What the mock workflow does with a task. For a batch of chat messages, the last message determines the action. */
 export type Action =
@@ -156,7 +156,7 @@ export function planOf(seed: number): Plan {
   const isQueueMode = dice.oneIn(2);
   // Keep only one waiting task in memory, so that a tenant at its limit soon needs an overflow queue. Some plans have
   // only one overflow queue for the two tenants. One tenant must then use the delay queues instead.
-  const backlog = { backlogCapacity: 1, spillLanes: dice.pick([2, MAX_SPILL_LANES, 1]) };
+  const backlog = { backlogCapacity: 1, spillLanes: dice.pick([2, MAX_OVERFLOW_QUEUES, 1]) };
   return { seed, triggers, isQueueMode, options, conversation, backlog, steps };
 }
 

@@ -13,7 +13,7 @@ import { watchForStop } from '../../../../src';
 import { failure } from '../../../support/engine/failingRuns';
 import {
   fanOutFrom,
-  groupIn,
+  backlogKeyIn,
   handOffFrom,
   liveToken,
   report,
@@ -115,7 +115,7 @@ export class Workflow {
     const { messages, action = 'complete' } = dataOf(item);
     const { key, fingerprint } = liveToken(item);
     const run = `${key}/${fingerprint}`;
-    const id = item.intent === 'join' ? `join of ${String(groupIn(item)?.id)}` : item.task_id;
+    const id = item.intent === 'join' ? `join of ${String(backlogKeyIn(item)?.id)}` : item.task_id;
     const attempt: Attempt = {
       run,
       tenant: item.tenant,

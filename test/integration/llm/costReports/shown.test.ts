@@ -11,7 +11,7 @@ import {
   consumeWith,
   declareQueue,
   FAILED,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   liveToken,
   PARENTS,
@@ -44,7 +44,7 @@ test('LLM usage is reported for each child task, and as a total for the group', 
     return isFirst ? SUCCEEDED : FAILED;
   };
   const children = await consumeWith(world, CHILDREN, run, NO_RETRY);
-  expect(groupIn(await parents.join())).toMatchObject({ done: 1, usage: usageOf(4) });
+  expect(backlogKeyIn(await parents.join())).toMatchObject({ done: 1, usage: usageOf(4) });
   expect(await groupOf(world, group)).toMatchObject({ state: 'closed', usage: usageOf(4) });
 
   await children.settled(2);

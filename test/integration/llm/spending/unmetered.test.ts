@@ -20,7 +20,7 @@ import {
   declareQueue,
   FAILED,
   fanOutFrom,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   hostOf,
   liveToken,
@@ -109,7 +109,7 @@ test('the unmetered nodes of a subtask are listed in the usage of its group, the
 
   const all = { calls: 1, unmetered_nodes: ['Child', 'Leaf'] };
   const ofGroup = { usage: { calls: 1, unmetered_nodes: ['Child'] }, swarm_usage: all };
-  expect(groupIn(await parents.join())).toMatchObject(ofGroup);
+  expect(backlogKeyIn(await parents.join())).toMatchObject(ofGroup);
   expect(await groupOf(world, group)).toMatchObject(ofGroup);
   expect(await taskOf(itemOf(parents.host, 0))).toMatchObject({
     usage: undefined,

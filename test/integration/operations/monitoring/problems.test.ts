@@ -104,7 +104,7 @@ const CASES: Record<ProblemType, Partial<Snapshot>> = {
   paused: queue({ consumers: 0, paused: { by: 'ada', at: SINCE, triggers: 1, confirmed: 1 } }),
   too_many_tasks: queue({ ready: 1001 }),
   tasks_too_old: queue({ oldest: 7200 }),
-  lanes_exhausted: queue({ laneShortage: 'all_in_use' }),
+  lanes_exhausted: queue({ overflowShortage: 'all_in_use' }),
   callbacks_failed: queue({ counts: { 'callbacks_failed:gone': 1, callbacks_failed_at: 9e12 } }),
   rate_limit_blocked: rateLimit({ blockedMs: HOUR_MS, blockedReason: 'no credit' }),
   rate_limit_used_up: rateLimit({ day: { ...UNUSED, requests: 95 } }),

@@ -3,7 +3,7 @@ import type { JsonObject } from '../../../../src/base/core/json';
 import type { Delivery } from '../../../../src/base/domain/message';
 import { parseOutcome } from '../../../../src/base/domain/outcome';
 import { dispatchSchema, messageSchema } from '../../../../src/base/domain/settings';
-import { readReference, TASK_FIELDS } from '../../../../src/base/domain/taskBody';
+import { readTaskBody, TASK_FIELDS } from '../../../../src/base/domain/taskBody';
 import { patchBody } from '../../../../src/base/messages/patchBody';
 import { readRequest } from '../../../../src/engine/dispatch/request';
 import { prepare } from '../../../../src/engine/dispatch/sendTask';
@@ -36,7 +36,7 @@ const replay = (edit: object, format?: string, body = JSON.stringify(TASK)) =>
 
 const lists = (levels: number): unknown => JSON.parse('['.repeat(levels) + ']'.repeat(levels));
 const triggerAccepts = (data: object) =>
-  readReference(JSON.parse(JSON.stringify({ ...TASK, data }))).success;
+  readTaskBody(JSON.parse(JSON.stringify({ ...TASK, data }))).success;
 
 describe.each<[string, string, (data: object) => unknown]>([
   ['Dispatch', 'Data', send],

@@ -15,7 +15,7 @@ jest.mock('../../../../src/engine/consumer/setup/sharedConnections', () => ({
   shareRedis: () => Promise.resolve({ resource: mockShared.redis, release: jest.fn() }),
 }));
 jest.mock('../../../../src/engine/consumer/setup/declareQueues', () => ({
-  declareQueues: () => Promise.resolve({ delays: 'ordinary', spillLanes: [] }),
+  declareQueues: () => Promise.resolve({ delays: 'ordinary', overflowQueues: [] }),
 }));
 jest.mock('../../../../src/engine/consumer/setup/oldBindings', () => ({
   removeOldBindings: () => Promise.resolve([]),

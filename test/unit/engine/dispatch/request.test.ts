@@ -1,5 +1,5 @@
 import { ValidationError } from '../../../../src/base/core/errors';
-import { referenceSchema } from '../../../../src/base/domain/taskBody';
+import { taskBodySchema } from '../../../../src/base/domain/taskBody';
 import { readRequest, type DispatchRequest } from '../../../../src/engine/dispatch/request';
 
 const good: DispatchRequest = { to: { kind: 'queue', queue: 'work' }, intent: 'extract' };
@@ -85,7 +85,7 @@ describe('a request to dispatch a task', () => {
       data: { deep: [{ a: null }] },
     });
     const wire: unknown = JSON.parse(JSON.stringify(reference));
-    expect(referenceSchema.parse(wire)).toEqual(wire);
+    expect(taskBodySchema.parse(wire)).toEqual(wire);
   });
 });
 

@@ -8,7 +8,7 @@ import {
 } from '../../../../src/base/domain/groups';
 import { plainResult, resultOf } from '../../../../src/base/domain/outcome';
 import { type JoinCondition, joinMessage } from '../../../../src/base/messages/encode';
-import { fingerprint, type Reference } from '../../../../src/base/domain/taskBody';
+import { fingerprint, type TaskBody } from '../../../../src/base/domain/taskBody';
 import type { Json } from '../../../../src/base/core/json';
 
 const groupId = fc.string({ minLength: 1, maxLength: 60 });
@@ -62,7 +62,7 @@ test('the join task that follows a fan-out has a deterministic message, and belo
   // join task (the task that follows the group), or it would count as a new task.
   expect(later.headers).toEqual(message.headers);
   expect(JSON.parse(later.body.toString())).toMatchObject({ data: { group: { id: 'g', usage } } });
-  const body = JSON.parse(message.body.toString()) as Reference;
+  const body = JSON.parse(message.body.toString()) as TaskBody;
   expect(body).toEqual({
     task_id: 'join-g-n',
     intent: 'join',

@@ -28,15 +28,15 @@ interface Deferred {
  * tasks finish before the delays grow, and slow tasks do not keep the delay queues busy.
  */
 export class Deferrals {
-  private readonly groups = new Map<string, Deferred>();
+  private readonly backlogs = new Map<string, Deferred>();
 
   /** @param maxDelayMs the longest delay whose delay queues are known to exist */
   constructor(private readonly maxDelayMs: number) {}
 
-  /** Counts one more delayed task for a tenant or key (`group`), and returns the task's requeue delay in ms. */
-  defer(group: string, now = performance.now(), random = Math.random()): number {
-    const deferred = this.groups.get(group) ?? { count: 0, since: now, lastReturn: now };
-    this.groups.set(group, deferred);
+  /** Counts one more delayed task for a tenant or key (`backlogKey`), and returns the task's requeue delay in ms. */
+  defer(backlogKey: string, now = performance.now(), random = Math.random()): number {
+    const deferred = this.backlogs.get(backlogKey) ?? { count: 0, since: now, lastReturn: now };
+    this.backlogs.set(backlogKey, deferred);
     const count = (deferred.count += 1);
     const backoffMs = Math.min(BACKOFF * (now - deferred.since), count * MAX_SPACING_MS);
     const wantedMs = Math.max(count * MIN_SPACING_MS, backoffMs, 2 * MIN_DELAY_MS);
@@ -46,8 +46,8 @@ export class Deferrals {
     return delayMs;
   }
 
-  returned(group: string): void {
-    const deferred = this.groups.get(group);
+  returned(backlogKey: string): void {
+    const deferred = this.backlogs.get(backlogKey);
     if (deferred && deferred.count > 0) deferred.count -= 1;
   }
 
@@ -56,8 +56,8 @@ export class Deferrals {
    * tasks can be delivered to another process.
    */
   prune(now = performance.now()): void {
-    for (const [group, { lastReturn }] of this.groups) {
-      if (now > lastReturn + MIN_DELAY_MS) this.groups.delete(group);
+    for (const [backlogKey, { lastReturn }] of this.backlogs) {
+      if (now > lastReturn + MIN_DELAY_MS) this.backlogs.delete(backlogKey);
     }
   }
 }

@@ -6,8 +6,8 @@ export interface Demand {
   readonly wait: LimitWait;
   /** Names the line of the tasks that compete for the same permits. */
   readonly line: string;
-  /** The backlog group in which the task waits for the permit. */
-  readonly group: string;
+  /** The backlog in which the task waits for the permit. */
+  readonly backlogKey: string;
   /** How many permits this process may hold. The scheduler counts them, so the limit survives a data loss in Redis. */
   readonly atOnce: number;
   /**
@@ -16,10 +16,10 @@ export interface Demand {
    */
   readonly takesSlot: boolean;
   /**
-   * Whether `group` takes the task out of any other group, and applies only until the permit is granted. Such a group may
-   * mix tenants, so a task that stayed in it while it waits for its tenant would hold up the others.
+   * Whether `backlogKey` takes the task out of any other backlog, and applies only until the permit is granted. Such a
+   * backlog may mix tenants, so a task that stayed in it while it waits for its tenant would hold up the others.
    */
-  readonly hasOwnGroup?: boolean;
+  readonly hasOwnBacklog?: boolean;
   /** Whether the limit currently needs no permit. A task still waits for the tasks that are in line. */
   isLifted?(): boolean;
 }
@@ -27,8 +27,8 @@ export interface Demand {
 /** What the scheduler needs to know about a delivery. None of it changes. */
 export interface Arrival {
   readonly key: string;
-  /** The backlog group in which the task waits for its key. */
-  readonly keyGroup: string;
+  /** The backlog in which the task waits for its key. */
+  readonly keyBacklog: string;
   readonly fingerprint: string;
   readonly rank: Rank;
   /** The permits to acquire, in this order. */
@@ -38,10 +38,10 @@ export interface Arrival {
   readonly isUrgent: boolean;
   readonly isRetry: boolean;
   readonly isRedelivered: boolean;
-  /** The backlog group in which an earlier delivery of the message waited. */
+  /** The backlog in which an earlier delivery of the message waited. */
   readonly waitedIn: string | undefined;
   /** The overflow queue from which the delivery came. */
-  readonly fromLane: string | undefined;
+  readonly fromOverflowQueue: string | undefined;
 }
 
 /** The states of an entry. `scheduler.ts` describes them. */
@@ -55,8 +55,8 @@ export class Entry {
   waitsFor: DeliveryWait | undefined;
   /** When the current wait ends with a requeue. */
   until = Infinity;
-  /** The backlog group. A message that is moved or requeued carries it, so that it keeps its place when it returns. */
-  group: string | undefined;
+  /** The backlog. A message that is moved or requeued carries it, so that it keeps its place when it returns. */
+  backlogKey: string | undefined;
   /** The delivery's number in the order of arrival. */
   number = 0;
   /** How many of the demands are met. */

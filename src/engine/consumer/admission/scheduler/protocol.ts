@@ -24,8 +24,8 @@ export interface Surroundings<E extends Entry> {
 export type LeaseReply = 'acquired' | 'decided' | 'key' | 'lease' | 'execution';
 
 /** What the scheduler needs to know about a message that was read from an overflow queue. */
-export interface LaneHead {
-  readonly group: string | undefined;
+export interface OverflowHead {
+  readonly backlogKey: string | undefined;
   readonly rank: Rank;
   readonly isRedelivered: boolean;
   /** How long the message has been in the queue. */
@@ -60,19 +60,31 @@ export type Input<E extends Entry> =
   | { readonly kind: 'permits_changed'; readonly line: string }
   /** Time has passed, or the number of slots has changed. Also makes up for lost notifications. */
   | { readonly kind: 'tick' }
-  | LaneInput;
+  | OverflowInput;
 
-export type LaneInput =
-  /** The answer to `borrow_lane`. `lane` is undefined if none is free. */
-  | { readonly kind: 'lane_lent'; readonly group: string; readonly lane: string | undefined }
-  /** Redis has lent an overflow queue that is in use to another group. */
-  | { readonly kind: 'lane_reassigned'; readonly lane: string; readonly group: string }
+export type OverflowInput =
+  /** The answer to `borrow_overflow`. `overflowQueue` is undefined if none is free. */
+  | {
+      readonly kind: 'overflow_lent';
+      readonly backlogKey: string;
+      readonly overflowQueue: string | undefined;
+    }
+  /** Redis has lent an overflow queue that is in use to another backlog. */
+  | {
+      readonly kind: 'overflow_reassigned';
+      readonly overflowQueue: string;
+      readonly backlogKey: string;
+    }
   /** The reader of an overflow queue waits for the command `pull`. */
-  | { readonly kind: 'lane_ready'; readonly lane: string }
+  | { readonly kind: 'overflow_ready'; readonly overflowQueue: string }
   /** The answer to `pull`. `head` is undefined if the queue was empty. */
-  | { readonly kind: 'lane_read'; readonly lane: string; readonly head: LaneHead | undefined }
+  | {
+      readonly kind: 'overflow_read';
+      readonly overflowQueue: string;
+      readonly head: OverflowHead | undefined;
+    }
   /** The session has ended, and with it all readers. */
-  | { readonly kind: 'lanes_closed' };
+  | { readonly kind: 'session_ended' };
 
 export type EntryCommand<E extends Entry> = { readonly entry: E } & (
   | { readonly kind: 'ask_permit'; readonly demand: Demand; readonly lead: number }
@@ -83,7 +95,7 @@ export type EntryCommand<E extends Entry> = { readonly entry: E } & (
   | { readonly kind: 'report_wait'; readonly demand: Demand }
   /** Answers `arrived` and `wants_slot`, as do the next two. */
   | { readonly kind: 'admit' }
-  | { readonly kind: 'spill'; readonly lane: string }
+  | { readonly kind: 'spill'; readonly overflowQueue: string }
   | { readonly kind: 'requeue'; readonly delayMs: number }
   /** Answers `arrived` for a canceled delivery. It has left the scheduler, and Redis has yet to record its end. */
   | { readonly kind: 'drop'; readonly isBehind: boolean }
@@ -91,11 +103,15 @@ export type EntryCommand<E extends Entry> = { readonly entry: E } & (
 
 export type Command<E extends Entry> =
   | EntryCommand<E>
-  | { readonly kind: 'borrow_lane'; readonly group: string }
-  | { readonly kind: 'pull'; readonly lane: string }
+  | { readonly kind: 'borrow_overflow'; readonly backlogKey: string }
+  | { readonly kind: 'pull'; readonly overflowQueue: string }
   /** A message has been moved into the overflow queue. */
-  | { readonly kind: 'lane_filled'; readonly lane: string }
-  /** The overflow queue is now used by this group, or by none. */
-  | { readonly kind: 'lane_used'; readonly lane: string; readonly group: string | undefined }
+  | { readonly kind: 'overflow_filled'; readonly overflowQueue: string }
+  /** The overflow queue is now used by this backlog, or by none. */
+  | {
+      readonly kind: 'overflow_used';
+      readonly overflowQueue: string;
+      readonly backlogKey: string | undefined;
+    }
   /** This many deliveries take up prefetch without a concurrency slot. */
   | { readonly kind: 'set_read_ahead'; readonly size: number };

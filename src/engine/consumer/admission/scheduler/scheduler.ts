@@ -193,12 +193,12 @@ export class Scheduler<E extends Entry> {
   // The path of an entry
 
   private arrive(entry: E): void {
-    const { key, keyGroup, waitedIn } = entry.arrival;
+    const { key, keyBacklog, waitedIn } = entry.arrival;
     entry.number ||= ++this.arrivals;
     entry.granted = 0;
     entry.step = 'asking';
-    // A task that has waited for its key stays in that group, or it could move between two overflow queues forever.
-    if (waitedIn === keyGroup && !entry.demand?.hasOwnGroup) entry.group = keyGroup;
+    // A task that has waited for its key stays in that backlog, or it could move between two overflow queues forever.
+    if (waitedIn === keyBacklog && !entry.demand?.hasOwnBacklog) entry.backlogKey = keyBacklog;
     const others = this.keys.get(key);
     if (!others) this.keys.set(key, [entry]);
     else if (!others.includes(entry)) insert(others, entry, byRank);
@@ -210,13 +210,13 @@ export class Scheduler<E extends Entry> {
   /** Takes the entry to its next request, or to the line in which it waits for that request. */
   private advance(entry: E): void {
     for (let { demand } = entry; demand; entry.granted += 1, { demand } = entry) {
-      if (entry.group === undefined) {
-        const lane = this.overflow.laneAhead(entry, demand.group);
-        if (lane !== undefined || entry.arrival.waitedIn === demand.group)
-          entry.group = demand.group;
-        if (lane !== undefined) {
+      if (entry.backlogKey === undefined) {
+        const overflowQueue = this.overflow.queueAhead(entry, demand.backlogKey);
+        if (overflowQueue !== undefined || entry.arrival.waitedIn === demand.backlogKey)
+          entry.backlogKey = demand.backlogKey;
+        if (overflowQueue !== undefined) {
           this.commands.push({ kind: 'report_wait', entry, demand });
-          return this.leave(entry, { kind: 'spill', lane });
+          return this.leave(entry, { kind: 'spill', overflowQueue });
         }
       }
       if (demand.isLifted?.() && !this.permits.get(demand.line)?.line.first) continue;
@@ -249,7 +249,7 @@ export class Scheduler<E extends Entry> {
 
   private leave(entry: E, exit: Requeue | Spill): void {
     this.stopWaiting(entry, 'leaving');
-    if (exit.kind === 'spill') this.overflow.moves(entry, exit.lane);
+    if (exit.kind === 'spill') this.overflow.moves(entry, exit.overflowQueue);
     this.commands.push({ ...exit, entry });
   }
 
@@ -360,9 +360,10 @@ export class Scheduler<E extends Entry> {
     this.permitsOf(demand.line).held += 1;
     this.leaveLine(entry);
     entry.granted += 1;
-    if (!entry.demand) entry.group ??= demand.group;
-    if (entry.group !== entry.arrival.keyGroup) this.overflow.remove(entry);
-    if (demand.hasOwnGroup && entry.group === demand.group) entry.group = undefined;
+    if (!entry.demand) entry.backlogKey ??= demand.backlogKey;
+    if (entry.backlogKey !== entry.arrival.keyBacklog) this.overflow.remove(entry);
+    if (demand.hasOwnBacklog && entry.backlogKey === demand.backlogKey)
+      entry.backlogKey = undefined;
     this.advance(entry);
   }
 
@@ -377,7 +378,7 @@ export class Scheduler<E extends Entry> {
     }
     line.join(entry);
     this.changedLines.push(demand.line);
-    entry.group ??= demand.group;
+    entry.backlogKey ??= demand.backlogKey;
     this.wait(entry, 'in_line', demand.wait);
   }
 
@@ -430,11 +431,11 @@ export class Scheduler<E extends Entry> {
       const areNew = !other.waitsFor && entry.waitsFor !== 'key';
       if (wantsKey(other) && !(isSame && other.claimsKey && areNew)) return false;
     }
-    return this.overflow.keyLaneAhead(entry) === undefined;
+    return this.overflow.keyQueueAhead(entry) === undefined;
   }
 
   private takeLeaseReply(entry: E, reply: LeaseReply): void {
-    const { key, keyGroup, waitedIn } = entry.arrival;
+    const { key, keyBacklog, waitedIn } = entry.arrival;
     entry.isCopy = reply === 'lease' || reply === 'execution';
     this.changedKeys.push(key);
     if (reply === 'acquired' || reply === 'decided') {
@@ -449,14 +450,14 @@ export class Scheduler<E extends Entry> {
       return this.takeSlot(entry, 'watch');
     }
     if (entry.granted > 0) this.commands.push({ kind: 'release_permits', entry });
-    const isNew = reply === 'key' && entry.group !== keyGroup && waitedIn !== keyGroup;
-    const lane = isNew ? this.overflow.keyLaneAhead(entry) : undefined;
-    if (entry.group !== keyGroup) this.overflow.remove(entry);
-    entry.group = keyGroup;
+    const isNew = reply === 'key' && entry.backlogKey !== keyBacklog && waitedIn !== keyBacklog;
+    const overflowQueue = isNew ? this.overflow.keyQueueAhead(entry) : undefined;
+    if (entry.backlogKey !== keyBacklog) this.overflow.remove(entry);
+    entry.backlogKey = keyBacklog;
     // A request from behind says nothing about the key, so ask again on reaching the front.
     if (reply === 'key' && !entry.claimsKey) entry.isDue = true;
     if (entry.seeks !== undefined) entry.claimsKey = false;
-    if (lane !== undefined) this.leave(entry, { kind: 'spill', lane });
+    if (overflowQueue !== undefined) this.leave(entry, { kind: 'spill', overflowQueue });
     else this.wait(entry, entry.isCopy ? 'watching_lease' : 'in_line', reply);
   }
 
@@ -487,7 +488,7 @@ export class Scheduler<E extends Entry> {
       entry.stallsAt = isIdle
         ? Math.min(entry.stallsAt, this.surroundings.now() + STALLED_MS)
         : Infinity;
-      const isNext = entry === next && this.overflow.keyLaneAhead(entry) === undefined;
+      const isNext = entry === next && this.overflow.keyQueueAhead(entry) === undefined;
       // An entry that has been displaced withdraws its claim, or Redis would keep the key for it.
       if (isNext ? entry.isDue : entry.claimsKey) this.askAgain(entry);
     }

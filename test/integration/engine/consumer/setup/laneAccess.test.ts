@@ -1,4 +1,4 @@
-import { spillLaneFindings } from '../../../../../src/cli/doctor/overflowQueues';
+import { overflowQueueFindings } from '../../../../../src/cli/doctor/overflowQueues';
 import { laneAccess } from '../../../../../src/engine/consumer/setup/laneAccess';
 import type { BrokerSettings } from '../../../../../src/base/domain/settings';
 import { checkAlertsNow } from '../../../../../src/operations/monitoring/monitor';
@@ -113,7 +113,7 @@ test('in Verify Only mode, a missing overflow queue is reported by an alert and 
     },
   ]);
   const findings = await withRedis(world.redis, async (redis) =>
-    spillLaneFindings(world.broker, await registeredQueues(redis)),
+    overflowQueueFindings(world.broker, await registeredQueues(redis)),
   );
   expect(findings.at(-1)?.message).toMatch(/work\.lane\.0, .*work\.lane\.7/);
   expect(await world.plain.exists(LANE)).toBe(false);

@@ -14,7 +14,7 @@ import {
   consumeWith,
   declareQueue,
   fanOutFrom,
-  groupIn,
+  backlogKeyIn,
   groupOf,
   handOffFrom,
   liveToken,
@@ -103,7 +103,7 @@ test('cancelling a group does not affect its finished children, and its join tas
   await workers.host.started(2);
   const cancel = () => inRedis((redis) => cancelGroup(redis, group, { stop: true }));
   expect([await cancel(), await cancel()]).toEqual([{ canceled: true }, { canceled: false }]);
-  expect(groupIn(await parents.join())).toMatchObject({
+  expect(backlogKeyIn(await parents.join())).toMatchObject({
     closed_by: 'canceled',
     done: 1,
     canceled: 3,

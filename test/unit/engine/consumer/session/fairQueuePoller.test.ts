@@ -1,5 +1,8 @@
 import type { Delivery } from '../../../../../src/base/domain/message';
-import { LanePoller, tenantRouterFor } from '../../../../../src/engine/consumer/session/fairQueues';
+import {
+  FairQueuePoller,
+  tenantRouterFor,
+} from '../../../../../src/engine/consumer/session/fairQueues';
 
 const DELIVERY = { body: Buffer.from('{}'), headers: {} } as Delivery;
 
@@ -14,16 +17,16 @@ afterEach(() => {
 });
 
 /** A poller whose pulls stay in flight until the test responds to them. */
-function startPoller(lanes: number) {
+function startPoller(fairQueues: number) {
   const pulled: number[] = [];
   const take = jest.fn(async () => undefined);
   let resolvePull: (delivery?: Delivery) => void = () => undefined;
-  const poller = new LanePoller({
-    router: tenantRouterFor({ lanes, priorities: false }, '4.2.0'),
+  const poller = new FairQueuePoller({
+    router: tenantRouterFor({ lanes: fairQueues, priorities: false }, '4.2.0'),
     settings: { weights: {}, tenantFrom: 'message' },
     slots: () => 1,
-    pull(lane) {
-      pulled.push(lane);
+    pull(fairQueue) {
+      pulled.push(fairQueue);
       return new Promise((resolve) => (resolvePull = resolve));
     },
     take,
@@ -67,9 +70,9 @@ test.each([
   ['a free slot', undefined],
 ])(
   'an empty fair queue is not polled again when the poller is notified of %s',
-  async (_name, lane) => {
+  async (_name, fairQueue) => {
     const { poller, pulled, respond } = startPoller(2);
-    poller.filled(lane);
+    poller.filled(fairQueue);
     await respond();
     await respond();
     expect(pulled).toEqual([0, 1]);

@@ -10,8 +10,9 @@ import {
 } from '../../../../../src/engine/consumer/session/fairQueues';
 
 const QUANTUM = 100;
-const newRounds = (lanes: number) => new WeightedRoundRobin(lanes, QUANTUM);
-const newScheduler = (lanes: number) => new PriorityScheduler(newRounds(lanes), newRounds(lanes));
+const newRounds = (fairQueues: number) => new WeightedRoundRobin(fairQueues, QUANTUM);
+const newScheduler = (fairQueues: number) =>
+  new PriorityScheduler(newRounds(fairQueues), newRounds(fairQueues));
 
 /**
  * Schedules `turns` tasks from fair queues that never run empty. Returns the total task cost taken from each queue, and
@@ -19,28 +20,28 @@ const newScheduler = (lanes: number) => new PriorityScheduler(newRounds(lanes), 
  */
 function takeAll(
   rounds: WeightedRoundRobin,
-  lanes: number,
+  fairQueues: number,
   turns: number,
-  costOf: (lane: number) => number,
+  costOf: (fairQueue: number) => number,
 ) {
-  const taken = Array<number>(lanes).fill(0);
+  const taken = Array<number>(fairQueues).fill(0);
   let largest = 0;
   for (let turn = 0; turn < turns; turn += 1) {
-    const lane = rounds.next(() => true) as number;
-    const cost = costOf(lane);
+    const fairQueue = rounds.next(() => true) as number;
+    const cost = costOf(fairQueue);
     largest = Math.max(largest, cost);
-    taken[lane] = (taken[lane] ?? 0) + cost;
-    rounds.charge(lane, cost);
+    taken[fairQueue] = (taken[fairQueue] ?? 0) + cost;
+    rounds.charge(fairQueue, cost);
   }
   return { taken, largest };
 }
 
 test("busy fair queues are served equally, to within twice the largest task cost plus one round's credit", () => {
   const costs = fc.infiniteStream(fc.integer({ min: 1, max: 2000 }));
-  const lanes = fc.array(costs, { minLength: 2, maxLength: 12 });
+  const fairQueues = fc.array(costs, { minLength: 2, maxLength: 12 });
   fc.assert(
-    fc.property(lanes, fc.integer({ min: 1, max: 400 }), (streams, turns) => {
-      const costOf = (lane: number) => streams[lane]?.next().value as number;
+    fc.property(fairQueues, fc.integer({ min: 1, max: 400 }), (streams, turns) => {
+      const costOf = (fairQueue: number) => streams[fairQueue]?.next().value as number;
       const { taken, largest } = takeAll(newRounds(streams.length), streams.length, turns, costOf);
       const difference = Math.max(...taken) - Math.min(...taken);
       expect(difference).toBeLessThanOrEqual(2 * largest + QUANTUM);
@@ -51,12 +52,12 @@ test("busy fair queues are served equally, to within twice the largest task cost
 test('two high-priority tasks run for each normal task while both kinds are waiting, regardless of cost', () => {
   const costs = fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 3, maxLength: 300 });
   fc.assert(
-    fc.property(fc.integer({ min: 1, max: 8 }), costs, (lanes, all) => {
-      const scheduler = newScheduler(lanes);
+    fc.property(fc.integer({ min: 1, max: 8 }), costs, (fairQueues, all) => {
+      const scheduler = newScheduler(fairQueues);
       const urgent = all.map((cost) => {
-        const lane = scheduler.next(() => true) as number;
-        scheduler.charge(lane, cost);
-        return lane >= lanes;
+        const fairQueue = scheduler.next(() => true) as number;
+        scheduler.charge(fairQueue, cost);
+        return fairQueue >= fairQueues;
       });
       expect(urgent).toEqual(all.map((_cost, at) => at % 3 < 2));
     }),
@@ -68,22 +69,22 @@ const task = (priority?: number, tenant?: string) =>
 
 test('priorities are emulated with separate queues for normal and urgent tasks only before RabbitMQ 4', () => {
   const old = tenantRouterFor({ lanes: 0, priorities: true }, '3.13.7');
-  expect(old.lanes).toBe(2);
-  const lanes = [undefined, 0, 4, 5, 9].map((priority) => old.laneOf(task(priority)));
-  expect(lanes).toEqual([0, 0, 0, 1, 1]);
-  expect(tenantRouterFor({ lanes: 0, priorities: true }, '4.0.5').lanes).toBe(0);
-  expect(tenantRouterFor({ lanes: 0, priorities: false }, '3.10.8').lanes).toBe(0);
+  expect(old.fairQueues).toBe(2);
+  const fairQueues = [undefined, 0, 4, 5, 9].map((priority) => old.fairQueueOf(task(priority)));
+  expect(fairQueues).toEqual([0, 0, 0, 1, 1]);
+  expect(tenantRouterFor({ lanes: 0, priorities: true }, '4.0.5').fairQueues).toBe(0);
+  expect(tenantRouterFor({ lanes: 0, priorities: false }, '3.10.8').fairQueues).toBe(0);
 });
 
 test('before RabbitMQ 4, each fair queue is paired with a second fair queue for high-priority tasks', () => {
   const [old, native] = ['3.10.8', '4.1.0'].map((version) =>
     tenantRouterFor({ lanes: 4, priorities: true }, version),
   );
-  expect([old?.lanes, native?.lanes]).toEqual([8, 4]);
+  expect([old?.fairQueues, native?.fairQueues]).toEqual([8, 4]);
   for (const tenant of ['a', 'b', 'c', 'd', 'e']) {
-    const lane = old?.laneOf(task(0, tenant)) ?? 0;
-    expect(native?.laneOf(task(9, tenant))).toBe(lane);
-    expect(old?.laneOf(task(9, tenant))).toBe(lane + 4);
+    const fairQueue = old?.fairQueueOf(task(0, tenant)) ?? 0;
+    expect(native?.fairQueueOf(task(9, tenant))).toBe(fairQueue);
+    expect(old?.fairQueueOf(task(9, tenant))).toBe(fairQueue + 4);
   }
 });
 

@@ -3,9 +3,9 @@ import { Deferrals } from '../../../../../../src/engine/consumer/admission/sched
 const HOUR_MS = 3_600_000;
 const LONGEST = 0.999;
 
-function deferMany(deferrals: Deferrals, group: string, count: number, now = 0): number {
-  for (let n = 1; n < count; n += 1) deferrals.defer(group, now, 0.5);
-  return deferrals.defer(group, now, LONGEST);
+function deferMany(deferrals: Deferrals, backlogKey: string, count: number, now = 0): number {
+  for (let n = 1; n < count; n += 1) deferrals.defer(backlogKey, now, 0.5);
+  return deferrals.defer(backlogKey, now, LONGEST);
 }
 
 test('tasks in a small backlog are deferred for under two seconds, even while a large backlog waits for minutes', () => {

@@ -100,11 +100,11 @@ describe('in every interleaving', () => {
     ['updates have different tenants', { tasks: ['a@t', 'a@t', 'a@u', 'a'], slots: 1 }],
     [
       'the lane is in reverse order',
-      { tasks: ['a', 'a', 'a', 'a'], queue: [], lane: [3, 2, 1, 0] },
+      { tasks: ['a', 'a', 'a', 'a'], queue: [], overflowQueue: [3, 2, 1, 0] },
     ],
     [
       'a new update meets a shuffled lane',
-      { tasks: ['a', 'a', 'a', 'a'], queue: [3], lane: [1, 2, 0] },
+      { tasks: ['a', 'a', 'a', 'a'], queue: [3], overflowQueue: [1, 2, 0] },
     ],
     ['a message is doubled', { tasks: ['a', 'a', 'a'], queue: [0, 1, 0, 2] }],
     ['a waiting update is doubled', { tasks: ['a', 'a'], queue: [0, 1, 1], capacity: 9 }],

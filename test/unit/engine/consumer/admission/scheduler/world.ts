@@ -13,7 +13,7 @@ export interface Plan {
   /** The task queue, as indexes of `tasks`. By default it has each task once. */
   readonly queue?: readonly number[];
   /** The tasks that are in the overflow queue at the start. */
-  readonly lane?: readonly number[];
+  readonly overflowQueue?: readonly number[];
   readonly slots?: number;
   readonly capacity?: number;
   readonly tenantAtOnce?: number;
@@ -24,7 +24,7 @@ export interface Plan {
 
 interface Message {
   readonly task: number;
-  readonly group?: string | undefined;
+  readonly backlogKey?: string | undefined;
 }
 
 export type Move = readonly [name: string, make: () => void];
@@ -40,7 +40,7 @@ export class World {
   readonly started: number[] = [];
   private readonly scheduler: Scheduler<Entry>;
   private readonly queue: Message[];
-  private readonly lane: Message[];
+  private readonly overflowQueue: Message[];
   private readonly delayed: Message[] = [];
   private readonly entries = new Set<Entry>();
   private readonly running = new Set<Entry>();
@@ -59,11 +59,14 @@ export class World {
   stalls = 0;
 
   constructor(private readonly plan: Plan) {
-    const { tasks, lane = [], queue = [...tasks.keys()], slots = 2, capacity = 9 } = plan;
+    const { tasks, overflowQueue = [], queue = [...tasks.keys()], slots = 2, capacity = 9 } = plan;
     this.fault = plan.fault;
     this.queue = queue.map((task) => ({ task }));
-    this.lane = lane.map((task) => ({ task, group: `key:${this.keyOf(task)}` }));
-    for (const task of lane) this.aside.set(task, LANE);
+    this.overflowQueue = overflowQueue.map((task) => ({
+      task,
+      backlogKey: `key:${this.keyOf(task)}`,
+    }));
+    for (const task of overflowQueue) this.aside.set(task, LANE);
     this.scheduler = new Scheduler({
       capacity,
       maxDelayMs: 60_000,
@@ -73,11 +76,13 @@ export class World {
       now: () => this.now,
       random: () => 0,
     });
-    if (lane.length > 0) this.wakeReader();
+    if (overflowQueue.length > 0) this.wakeReader();
   }
 
   get isFinished(): boolean {
-    return this.entries.size + this.queue.length + this.lane.length + this.delayed.length === 0;
+    return (
+      this.entries.size + this.queue.length + this.overflowQueue.length + this.delayed.length === 0
+    );
   }
 
   checkEnd(): void {
@@ -88,7 +93,7 @@ export class World {
   moves(): Move[] {
     const { slots = 2, capacity = 9 } = this.plan;
     const moves = this.pending.flatMap((command) => this.answers(command));
-    const pushed = [...this.entries].filter(({ arrival }) => !arrival.fromLane);
+    const pushed = [...this.entries].filter(({ arrival }) => !arrival.fromOverflowQueue);
     if (this.queue.length > 0 && pushed.length < slots + capacity) {
       moves.push(['deliver', () => this.deliver(this.queue.shift() as Message)]);
     }
@@ -154,12 +159,12 @@ export class World {
 
   private answer(command: Command<Entry>): void {
     if (command.kind === 'pull') return this.pull();
-    if (command.kind === 'borrow_lane') {
+    if (command.kind === 'borrow_overflow') {
       const isFree = this.plan.hasLane !== false && this.laneGroup === undefined;
       return this.step({
-        kind: 'lane_lent',
-        group: command.group,
-        lane: isFree ? LANE : undefined,
+        kind: 'overflow_lent',
+        backlogKey: command.backlogKey,
+        overflowQueue: isFree ? LANE : undefined,
       });
     }
     assert.ok('entry' in command);
@@ -175,7 +180,10 @@ export class World {
       return this.close(entry);
     }
     if (!entry.isCopy) this.aside.set(task, command.kind === 'spill' ? LANE : '');
-    (command.kind === 'spill' ? this.lane : this.delayed).push({ task, group: entry.group });
+    (command.kind === 'spill' ? this.overflowQueue : this.delayed).push({
+      task,
+      backlogKey: entry.backlogKey,
+    });
     this.close(entry);
   }
 
@@ -195,15 +203,15 @@ export class World {
   }
 
   private pull(): void {
-    const message = this.lane.shift();
+    const message = this.overflowQueue.shift();
     const head = message && {
-      group: message.group,
+      backlogKey: message.backlogKey,
       rank: String(message.task),
       isRedelivered: false,
       ageMs: 0,
     };
     this.isReaderAsleep = true;
-    this.step({ kind: 'lane_read', lane: LANE, head });
+    this.step({ kind: 'overflow_read', overflowQueue: LANE, head });
     if (!message) return;
     this.deliver(message, LANE);
     this.wakeReader();
@@ -212,41 +220,41 @@ export class World {
   private wakeReader(): void {
     if (!this.isReaderAsleep) return;
     this.isReaderAsleep = false;
-    this.step({ kind: 'lane_ready', lane: LANE });
+    this.step({ kind: 'overflow_ready', overflowQueue: LANE });
   }
 
   private keyOf(task: number): string {
     return this.plan.tasks[task]?.[0] ?? '';
   }
 
-  private deliver({ task, group }: Message, fromLane?: string): void {
+  private deliver({ task, backlogKey }: Message, fromOverflowQueue?: string): void {
     const { tasks, tenantAtOnce: atOnce = 1 } = this.plan;
     const [text = '', key] = [tasks[task], this.keyOf(task)];
     const tenant = /@\w/.exec(text)?.[0];
     const parent = {
       wait: 'n8n_slot',
       line: '^',
-      group: '^',
+      backlogKey: '^',
       atOnce: Infinity,
       takesSlot: false,
     } as const;
     const entry = new Entry({
       key,
-      keyGroup: `key:${key}`,
+      keyBacklog: `key:${key}`,
       fingerprint: String(task),
       rank: String(task),
       demands: [
         ...(text.includes('^') ? [parent] : []),
         ...(tenant
-          ? [{ wait: 'tenant', line: tenant, group: tenant, atOnce, takesSlot: true } as const]
+          ? [{ wait: 'tenant', line: tenant, backlogKey: tenant, atOnce, takesSlot: true } as const]
           : []),
       ],
       takesSlot: false,
       isUrgent: text.includes('!'),
       isRetry: false,
       isRedelivered: false,
-      waitedIn: group,
-      fromLane,
+      waitedIn: backlogKey,
+      fromOverflowQueue,
     });
     this.entries.add(entry);
     this.step({ kind: 'arrived', entry });
@@ -304,8 +312,8 @@ export class World {
         );
       if (command.kind === 'admit') this.admit(command.entry);
       else if (command.kind === 'release_permits') this.release(command.entry);
-      else if (command.kind === 'lane_filled') this.wakeReader();
-      else if (command.kind === 'lane_used') this.laneGroup = command.group;
+      else if (command.kind === 'overflow_filled') this.wakeReader();
+      else if (command.kind === 'overflow_used') this.laneGroup = command.backlogKey;
       else if (command.kind !== 'report_wait' && command.kind !== 'set_read_ahead')
         this.pending.push(command);
     }
