@@ -39,7 +39,7 @@ export interface Operation extends OperationTexts {
 }
 
 /** The state that all input items share during one run of an operation. */
-export class Run<F extends Form = Form> {
+export class OperationContext<F extends Form = Form> {
   readonly parameters: Parameters;
   /** Reads the form for one item. */
   readonly values: Read<FormValues<F>>;
@@ -72,7 +72,7 @@ export type ForItem<T> = (index: number) => Promise<T>;
 
 /** Called once per node run. Returns the function that processes each item. */
 type Prepare<F extends Form, T> = (
-  run: Run<F>,
+  run: OperationContext<F>,
   withRedis: WithRedis,
 ) => ForItem<T> | Promise<ForItem<T>>;
 
@@ -91,7 +91,7 @@ export function itemOperation<F extends Form>(
     execute: (context) =>
       toOutput(context, done, async () => {
         const withRedis = await requireRedis(context);
-        const forItem = await operation.prepare(new Run(context, fields), withRedis);
+        const forItem = await operation.prepare(new OperationContext(context, fields), withRedis);
         return await forEachItem(context, forItem);
       }),
   };
@@ -134,7 +134,7 @@ export function passThroughOperation<F extends Form, O extends Form>(
       // Read the Include Result option only after the operation has run. An invalid expression in that option then
       // cannot prevent the task's outcome from being recorded.
       const isIncluded = parameters.flag('options.includeResult', includeResult.displayName);
-      const own = new Run(context, { ...fields, options: field.options(options) });
+      const own = new OperationContext(context, { ...fields, options: field.options(options) });
       const forItem = await operation.prepare(own, withRedis);
       const items = context.getInputData();
       return async (index) => {

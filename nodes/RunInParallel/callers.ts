@@ -18,7 +18,7 @@ export interface WaitingCaller {
   readonly remedy?: string;
 }
 
-export interface Surroundings {
+export interface ExecutionFacts {
   /** The name of the node that started the top-level execution, if n8n exposes it. */
   readonly trigger?: string | undefined;
   /**
@@ -36,7 +36,7 @@ export interface Surroundings {
  */
 export function findWaitingCaller(
   chain: readonly ChainLink[],
-  { trigger, isWorker }: Surroundings,
+  { trigger, isWorker }: ExecutionFacts,
 ): WaitingCaller | undefined {
   for (const [at, link] of chain.entries()) {
     const entry = lastResumedWait(link) ?? requestedTrigger(link, trigger);

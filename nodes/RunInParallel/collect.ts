@@ -12,14 +12,14 @@ import { hintOnce } from '../lib/forms/hints';
 import { describeEnd } from './failures';
 import { representatives, sourceOf } from './pairing';
 import type { ParallelRun, Plan, SentGroup } from './types';
-import { type Verdict, verdictOf } from './verdict';
+import { type ChildVerdict, verdictOf } from './verdict';
 
 /** A child task of a closed group. */
 export interface EndedChild {
   readonly json: ChildReport & { readonly data: JsonObject | null | undefined };
   /** The indexes of the input items from which the child may have come. */
   readonly from: readonly number[];
-  readonly verdict: Verdict;
+  readonly verdict: ChildVerdict;
 }
 
 export interface EndedGroup {

@@ -7,7 +7,7 @@ import {
   withoutItems,
 } from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
-import { Run } from '../AgentSwarm/operation';
+import { OperationContext } from '../AgentSwarm/operation';
 import { followResumed } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
 import { continueMetering } from '../lib/metering/continueMetering';
@@ -63,7 +63,7 @@ async function sendAndCollect(
   inPlace: InPlace | undefined,
   isResumed: boolean,
 ): Promise<INodeExecutionData[][]> {
-  const run = new Run(context, form);
+  const run = new OperationContext(context, form);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
   const all = await planGroups(run, { form, allowsEmpty: true, failed });
   let planned = all.filter((group) => Array.isArray(group) || group.children.length > 0);

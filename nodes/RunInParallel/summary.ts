@@ -3,13 +3,13 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 import { figure, formatCost, sumUsage } from '../../src/internal';
 import { hintOnce } from '../lib/forms/hints';
 import type { EndedGroup } from './collect';
-import type { Verdict } from './verdict';
+import type { ChildVerdict } from './verdict';
 
 /** Shows above the node's output what became of its tasks, such as "293 done, 7 failed, $0.36". */
 export function showSummary(context: IExecuteFunctions, groups: readonly EndedGroup[]): void {
   if (groups.length === 0) return;
   const children = groups.flatMap((group) => group.children);
-  const count = (kind: Verdict['kind']) =>
+  const count = (kind: ChildVerdict['kind']) =>
     children.filter(({ verdict }) => verdict.kind === kind).length;
   // A task that is done, but has no result, is counted apart: the dashboard shows it as done, and not as failed.
   const empty = children.flatMap(({ json, verdict }) =>

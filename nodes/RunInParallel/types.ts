@@ -1,8 +1,8 @@
 import type { ChildRequest, takeGroup } from '../../src/internal';
-import type { Run } from '../AgentSwarm/operation';
+import type { OperationContext } from '../AgentSwarm/operation';
 import type { form } from './description';
 
-export type ParallelRun = Run<typeof form>;
+export type ParallelRun = OperationContext<typeof form>;
 
 /** A group of child tasks that the execution has sent and is waiting for. */
 export interface SentGroup {

@@ -9,13 +9,17 @@ import type { ChildReport, ClosedBy } from '../../src/internal';
  * | failed | was dead-lettered, canceled or not sent; missed the deadline; is done, but has no result |
  * | unneeded | had not ended when Continue When was met, or could no longer be met |
  */
-export type Verdict =
+export type ChildVerdict =
   | { readonly kind: 'done' | 'unneeded' }
   | { readonly kind: 'failed'; readonly reason: string; readonly message: string };
 
-const failed = (reason: string, message: string): Verdict => ({ kind: 'failed', reason, message });
+const failed = (reason: string, message: string): ChildVerdict => ({
+  kind: 'failed',
+  reason,
+  message,
+});
 
-export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): Verdict {
+export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): ChildVerdict {
   const { state, late, reason = state, message, result, result_omitted: omitted } = child;
   // A late child stays unneeded even if it has a result by now, so that a retry of the parent gets the same items.
   const isDecidedEarly = closedBy === 'enough' || closedBy === 'hopeless';

@@ -13,7 +13,7 @@ import { formatUsage, priceListWarning } from '../llm/costReports/format';
 import {
   browse,
   type Browsed,
-  type Counts,
+  type CountsByValue,
   type DeadLetterFilter,
   getDeadLetter,
   type Groups,
@@ -366,7 +366,7 @@ function formatResult(
 const MAX_GROUP_VALUES = 8;
 
 function formatGroups({ causes, ...groups }: Groups): string[] {
-  const counted = Object.entries<Counts>(groups).flatMap(([group, counts]) => {
+  const counted = Object.entries<CountsByValue>(groups).flatMap(([group, counts]) => {
     const values = Object.entries(counts).map(([value, count]) => `${count} ${brief(value)}`);
     if (values.length === 0) return [];
     const more = values.length - MAX_GROUP_VALUES;

@@ -13,7 +13,7 @@ import { readSettings } from '../base/core/validation';
 import { readServerUrl, type ServerUrl } from '../base/core/values/serverUrls';
 import { splitList, unquoted } from '../base/core/values/text';
 import { durationIn, numberIn, readDollars } from '../base/core/values/numbers';
-import type { Price } from '../operations/monitoring/metrics';
+import type { PricePerMillion } from '../operations/monitoring/metrics';
 import { readManagementUrl } from '../base/rabbitmq/managementApi';
 import { withRedisOf } from '../base/redis/client';
 
@@ -191,7 +191,7 @@ export function warnOfUrlParameters(command: Command, terminal: Terminal): void 
   }
 }
 
-export type Prices = ReadonlyMap<string, Price>;
+export type Prices = ReadonlyMap<string, PricePerMillion>;
 
 export const priceOption = () =>
   new Option(

@@ -6,7 +6,7 @@ import { Hono } from 'hono';
 import { messageOf, RejectedError, ValidationError } from '../base/core/errors';
 import type { BrokerSettings, RedisSettings } from '../base/domain/settings';
 import { readFields } from '../base/core/validation';
-import { metricsText, type Price, unusedPrices } from '../operations/monitoring/metrics';
+import { metricsText, type PricePerMillion, unusedPrices } from '../operations/monitoring/metrics';
 import { collectSnapshot } from '../operations/monitoring/snapshot';
 import { ApiKeys } from './intake/apiKeys';
 import { Intake } from './intake/intake';
@@ -29,7 +29,7 @@ export interface ServerOptions {
   readonly intake?: unknown;
   /** Listen address of the Prometheus endpoint. If omitted, no metrics are served. */
   readonly metrics?: ListenAddress | undefined;
-  readonly prices?: ReadonlyMap<string, Price> | undefined;
+  readonly prices?: ReadonlyMap<string, PricePerMillion> | undefined;
   /** The dashboard settings. If omitted, the dashboard is disabled. */
   readonly page?: (DashboardSettings & Pick<DashboardOptions, 'signIn'>) | undefined;
   /** The environment variables, which hold the clients' API keys and the dashboard passwords. */

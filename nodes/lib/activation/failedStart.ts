@@ -12,7 +12,7 @@ import {
 import { isConnectionError, probe, readServers } from './servers';
 import { PUBLISH_AGAIN, StartReport, STARTS_AUTOMATICALLY } from './startReport';
 
-export interface FailedAttempt {
+export interface StartAttempt {
   readonly context: ITriggerFunctions;
   readonly queue: string | undefined;
   /** Undefined when the credentials could not be read. */
@@ -32,10 +32,10 @@ const UNKNOWN_MS = 600_000;
 export const canRecover = (context: ITriggerFunctions): boolean =>
   behaviourOf(context.getNode()).recoversFromFailedStart && canRestartTriggers();
 
-export const nextStep = ({ context, error }: FailedAttempt): string =>
+export const nextStep = ({ context, error }: StartAttempt): string =>
   canRecover(context) && isConnectionError(error) ? STARTS_AUTOMATICALLY : PUBLISH_AGAIN;
 
-function detailsOf(attempt: FailedAttempt, error = attempt.error) {
+function detailsOf(attempt: StartAttempt, error = attempt.error) {
   const vhost = attempt.servers?.broker?.vhost;
   return { queue: attempt.queue, vhost, reason: formatError(error), hint: nextStep(attempt) };
 }
@@ -53,13 +53,13 @@ export class FailedStart {
   private readonly checks = new Sweeper(CHECK_MS, () => this.check());
 
   constructor(
-    private attempt: FailedAttempt,
+    private attempt: StartAttempt,
     private readonly onEnd: () => void,
   ) {
     this.report = new StartReport(attempt.context, detailsOf(attempt));
   }
 
-  failedAgain(attempt: FailedAttempt): void {
+  failedAgain(attempt: StartAttempt): void {
     this.attempt = attempt;
     this.failedAt = performance.now();
     this.report.update(attempt.context, detailsOf(attempt));
@@ -72,7 +72,7 @@ export class FailedStart {
     this.onEnd();
   }
 
-  private isCurrent(attempt: FailedAttempt): boolean {
+  private isCurrent(attempt: StartAttempt): boolean {
     return !this.isEnded && attempt === this.attempt;
   }
 
@@ -97,7 +97,7 @@ export class FailedStart {
     if (this.isCurrent(attempt)) this.attempt = { ...attempt, servers };
   }
 
-  private async mayStartNow(attempt: FailedAttempt, servers: Servers): Promise<boolean> {
+  private async mayStartNow(attempt: StartAttempt, servers: Servers): Promise<boolean> {
     const isDue = performance.now() - this.restartedAt > RESTART_PAUSE_MS;
     const isChanged = !isDeepStrictEqual(servers, attempt.servers);
     if (!isChanged && !(isDue && isConnectionError(attempt.error))) return false;

@@ -2,7 +2,7 @@ import type { ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
 import { formatError, registerTrigger } from '../../../src/internal';
 import { BackgroundStart, type OpenTrigger } from './backgroundStart';
-import { canRecover, type FailedAttempt, FailedStart, nextStep } from './failedStart';
+import { canRecover, type StartAttempt, FailedStart, nextStep } from './failedStart';
 import { isConnectionError, readServers } from './servers';
 import { triggerIdOf } from './startReport';
 
@@ -43,7 +43,7 @@ export async function startTrigger(
   }
 }
 
-function follow(id: string, attempt: FailedAttempt): void {
+function follow(id: string, attempt: StartAttempt): void {
   const known = failedStarts.get(id);
   if (known) known.failedAgain(attempt);
   else failedStarts.set(id, new FailedStart(attempt, () => failedStarts.delete(id)));

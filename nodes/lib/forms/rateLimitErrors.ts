@@ -21,7 +21,7 @@ export function noRateLimit(name: string): ValidationError {
   );
 }
 
-export type Refusal = Exclude<CallResult, { kind: 'begun' }>;
+export type RefusedCall = Exclude<CallResult, { kind: 'begun' }>;
 
 const PAUSED_MS = 60_000;
 
@@ -34,7 +34,7 @@ const PAUSED_MS = 60_000;
 export function refusalError(
   node: INode,
   rateLimit: string,
-  refusal: Refusal,
+  refusal: RefusedCall,
   limits: RateLimitLimits | undefined,
   hasTasks: boolean,
 ): NodeOperationError {

@@ -14,19 +14,19 @@ import {
 } from '../../../src/internal';
 
 /** One LLM request as shown in n8n's execution view. */
-export interface Entry {
+export interface ShownRequest {
   ended(facts: IDataObject): void;
   refused(error: NodeOperationError): void;
 }
 
-export interface View {
-  enter(facts: IDataObject): Entry;
+export interface ExecutionView {
+  enter(facts: IDataObject): ShownRequest;
 }
 
 type Context = Pick<ISupplyDataFunctions, 'addInputData' | 'addOutputData'>;
 
 /** Shows each request as one run of the sub-node: its estimate as input, its result as output. */
-export function executionView(context: Context): View {
+export function executionView(context: Context): ExecutionView {
   const type = NodeConnectionTypes.AiLanguageModel;
   return {
     enter(facts) {

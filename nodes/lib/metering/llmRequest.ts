@@ -18,7 +18,13 @@ import {
 import { readRunError } from '../executions/runError';
 import { nodeErrorOf } from '../forms/errors';
 import { endedBefore, refusalError } from '../forms/rateLimitErrors';
-import { type Entry, factsOf, limitsShown, tokensShown, type View } from './executionView';
+import {
+  type ShownRequest,
+  factsOf,
+  limitsShown,
+  tokensShown,
+  type ExecutionView,
+} from './executionView';
 import type { Tally } from './hints';
 import type { CallLimiter } from './limiter';
 import type { ProviderResponse } from './responseHeaders';
@@ -39,7 +45,7 @@ import type { Reuse, TaskRequest, TaskRequests } from './reuse';
  */
 
 /** The provider API to which LLM requests are sent. */
-export interface Endpoint {
+export interface MeteredEndpoint {
   /** The provider's name in OpenTelemetry's semantic conventions, or `openai_compatible`. */
   readonly provider: string;
   /** The base URL, used to look up the prices of an OpenAI-compatible server. */
@@ -60,7 +66,7 @@ export interface Endpoint {
 /** What a request needs from the node that sends it. `NodeMeter` implements it. */
 export interface Meter {
   readonly node: INode;
-  readonly view: View;
+  readonly view: ExecutionView;
   readonly tally?: Tally | undefined;
   readonly limiter: CallLimiter;
   /** Undefined if the requests have no task that could be stopped or could reuse responses. */
@@ -70,7 +76,7 @@ export interface Meter {
   /** Whether the node gets the provider's last response, instead of this package's error, if resending is given up. */
   readonly passesRefusalOn: boolean;
   optionsAt(
-    endpoint: Endpoint,
+    endpoint: MeteredEndpoint,
     model: string,
     signal: AbortSignal,
   ): Promise<Omit<MeterOptions, 'beginCall' | 'signal'>>;
@@ -83,7 +89,7 @@ export interface Meter {
 }
 
 export interface RequestDescription {
-  readonly endpoint: Endpoint;
+  readonly endpoint: MeteredEndpoint;
   readonly request: ModelRequest;
   /** How to cache the response for later attempts of the task. Set only for stateless requests. */
   readonly reuse?: Reuse | undefined;
@@ -91,7 +97,7 @@ export interface RequestDescription {
   readonly hasFallback?: boolean | undefined;
 }
 
-export type Outcome = Success | Failure;
+export type Outcome = Success | CaughtFailure;
 
 export interface Success {
   readonly used: CallUsage;
@@ -104,7 +110,7 @@ export interface Success {
   readonly facts?: ResponseFacts | undefined;
 }
 
-export interface Failure {
+export interface CaughtFailure {
   readonly error: unknown;
   /** False if the request is known not to have been sent, for example because the credential could not be read. */
   readonly wasSent?: boolean | undefined;
@@ -117,7 +123,7 @@ export interface Failure {
 interface Accounting {
   readonly metered: MeteredRequest;
   readonly rateLimit: string;
-  readonly entry: Entry;
+  readonly entry: ShownRequest;
 }
 
 export class LlmRequest {
@@ -192,12 +198,12 @@ export class LlmRequest {
   }
 
   /** Whether the provider would reject the same request again. */
-  isRejected(failure: Failure): boolean {
+  isRejected(failure: CaughtFailure): boolean {
     return this.sent.metered.isRejection(this.attemptOf(failure).error);
   }
 
   /** Whether the request should be sent again after this failure, even though the node would give up. */
-  shouldWaitOut(failure: Failure): boolean {
+  shouldWaitOut(failure: CaughtFailure): boolean {
     return this.sent.metered.shouldWaitOut(this.attemptOf(failure).error);
   }
 
@@ -206,7 +212,7 @@ export class LlmRequest {
    *
    * @returns false if the request has ended instead, and the node must get the failed attempt's response
    */
-  async retry(failure: Failure): Promise<boolean> {
+  async retry(failure: CaughtFailure): Promise<boolean> {
     const passesOn = this.meter.passesRefusalOn || this.described.hasFallback;
     const admission = this.sent.metered.retry(this.attemptOf(failure));
     return await this.admitted(admission, passesOn ? failure : undefined);
@@ -278,7 +284,7 @@ export class LlmRequest {
    *
    * @param last the failure with which the request ends, instead of throwing, if the rate limit rejects the attempt
    */
-  private async admitted(admission: Promise<void>, last?: Failure): Promise<boolean> {
+  private async admitted(admission: Promise<void>, last?: CaughtFailure): Promise<boolean> {
     const { metered, rateLimit, entry } = this.sent;
     const { tally } = this.meter;
     try {
@@ -320,7 +326,7 @@ export class LlmRequest {
   }
 
   /** Must run before any `await`, because n8n's own LangChain callback then strips the headers from the error. */
-  private attemptOf({ error, used, response }: Failure): FailedAttempt {
+  private attemptOf({ error, used, response }: CaughtFailure): FailedAttempt {
     // Include the observed HTTP response, because some clients omit it from their errors.
     const isRefusal = response !== undefined && response.status >= 400;
     const also = isRefusal ? [{ ...response, headers: Object.fromEntries(response.headers) }] : [];

@@ -11,10 +11,10 @@ import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';
 import { hintOnce } from '../forms/hints';
 import { parentContext } from '../n8nInternals/runningExecution/subNode';
-import type { View } from './executionView';
+import type { ExecutionView } from './executionView';
 import { countsOf, type RequestHints, type Tally } from './hints';
 import { type CallLimiter, limiterOf, type LimiterSource } from './limiter';
-import type { Endpoint, Meter } from './llmRequest';
+import type { MeteredEndpoint, Meter } from './llmRequest';
 import { endAfterRefusal, type Money, type MoneySource, readMoney } from './modelCosts';
 import { rememberRequest } from './reports/bookedRequests';
 import { TaskRequests } from './reuse';
@@ -33,7 +33,7 @@ export interface MeterSource extends MoneySource, LimiterSource, Pick<Meter, 'pa
   /** See the difference of the same name in `versions.ts`. */
   readonly allowsErrorOutput?: boolean;
   readonly traceparent: string | undefined;
-  readonly view: View;
+  readonly view: ExecutionView;
   /** Undefined unless Agent Swarm Trigger meters the execution. */
   readonly hints: RequestHints | undefined;
 }
@@ -45,7 +45,7 @@ export interface MeterSource extends MoneySource, LimiterSource, Pick<Meter, 'pa
 export class NodeMeter implements Meter {
   /** The cached result of n8n's `getNode`, which makes a deep copy on every call. */
   readonly node: INode;
-  readonly view: View;
+  readonly view: ExecutionView;
   readonly tally: Tally | undefined;
   readonly limiter: CallLimiter;
   /** Undefined if the execution has no task, such as a test run or a chat. Also undefined in a manual retry. */
@@ -78,7 +78,7 @@ export class NodeMeter implements Meter {
   }
 
   async optionsAt(
-    endpoint: Endpoint,
+    endpoint: MeteredEndpoint,
     model: string,
     signal: AbortSignal,
   ): ReturnType<Meter['optionsAt']> {

@@ -9,18 +9,18 @@ export interface PlainRequest<T> extends RequestDescription {
   /** Whether the request can be resent after a 429. False if its body is a stream. */
   readonly canResend: boolean;
   /**
-   * Sends the request once. Provider errors are returned in the `Attempt` rather than thrown.
+   * Sends the request once. Provider errors are returned in the `RequestAttempt` rather than thrown.
    *
    * @param signal aborts when the task is stopped
    */
-  send(signal: AbortSignal): Promise<Attempt<T>>;
+  send(signal: AbortSignal): Promise<RequestAttempt<T>>;
 }
 
 export interface PlainReuse<T> extends Reuse {
   restore(stored: PlainResponse): T;
 }
 
-export interface Attempt<T> {
+export interface RequestAttempt<T> {
   /**
    * The request's outcome. It is a promise if the outcome is not known yet, for example for an unread stream. The
    * promise must not reject. A request that returns a promise here is never resent.
@@ -52,7 +52,7 @@ export class NodeRequests {
 
   /**
    * @throws NodeOperationError if metering rejects the request
-   * @throws any error that `Attempt.deliver` throws
+   * @throws any error that `RequestAttempt.deliver` throws
    */
   async send<T>(plain: PlainRequest<T>): Promise<T> {
     const request = this.open(plain);

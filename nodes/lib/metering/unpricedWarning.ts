@@ -2,7 +2,7 @@ import type { IDataObject } from 'n8n-workflow';
 
 import { hintOnce } from '../forms/hints';
 import { recordOf, setWarning } from '../n8nInternals/runData/nodeRuns';
-import type { View } from './executionView';
+import type { ExecutionView } from './executionView';
 import type { MeteredContext } from './tasksOfCall';
 
 const UNPRICED = 'No price is known for';
@@ -22,7 +22,10 @@ export function withdrawUnpricedWarning(context: object, node: string): void {
  *
  * @param limitOf returns the label of an applicable spending limit, if there is one
  */
-export function warningView(context: MeteredContext, limitOf: () => string | undefined): View {
+export function warningView(
+  context: MeteredContext,
+  limitOf: () => string | undefined,
+): ExecutionView {
   return {
     enter: ({ model }) => ({
       refused: () => undefined,

@@ -56,7 +56,7 @@ function isTemporary(code: TemporaryCode | RejectedCode): code is TemporaryCode 
 }
 
 /** Describes the target of a connection for error messages, using the labels of the credential form. */
-export interface Server {
+export interface ConnectionTarget {
   readonly name: 'RabbitMQ' | 'Redis' | 'RabbitMQ management';
   /** A comma-separated list of `host:port`, or a URL, whose scheme determines whether TLS is used. */
   readonly where: string;
@@ -72,7 +72,10 @@ export interface Server {
  * code and the message are matched, because the client libraries drop the code of some errors. A result with the code
  * `unreachable` guarantees that nothing was sent.
  */
-export function explainSocketError(error: unknown, server: Server): AgentSwarmError | undefined {
+export function explainSocketError(
+  error: unknown,
+  server: ConnectionTarget,
+): AgentSwarmError | undefined {
   return explain(SOCKET_ERRORS, `${codeOf(error) ?? ''} ${messageOf(error)}`, server, error);
 }
 
@@ -84,7 +87,7 @@ function codeOf(error: unknown): string | undefined {
 }
 
 /** Known TLS setup errors from OpenSSL and Node, followed by Node's socket errors. The first match wins. */
-const SOCKET_ERRORS: readonly KnownError<Server>[] = [
+const SOCKET_ERRORS: readonly KnownError<ConnectionTarget>[] = [
   tlsError(
     /PACKET_LENGTH_TOO_LONG|WRONG_VERSION_NUMBER|packet length too long|wrong version number/,
     'the server does not use TLS on this port.',
@@ -175,14 +178,14 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
 function tlsError(
   seen: RegExp,
   reason: string | ((found: string) => string),
-  hint: Text<Server>,
-): KnownError<Server> {
-  const problem = ({ name, where }: Server, found: string) =>
+  hint: Text<ConnectionTarget>,
+): KnownError<ConnectionTarget> {
+  const problem = ({ name, where }: ConnectionTarget, found: string) =>
     `TLS with ${name} at ${where} failed: ${typeof reason === 'string' ? reason : reason(found)}`;
   return { seen, code: 'tls', problem, hint };
 }
 
-function noResponse({ name, where }: Server, code: string): string {
+function noResponse({ name, where }: ConnectionTarget, code: string): string {
   return `Cannot connect to ${name} at ${where} (${code}).`;
 }
 
@@ -190,11 +193,11 @@ function checkHost(field: string): string {
   return `Check ${field}, and that the server is running and reachable from n8n.`;
 }
 
-function switchTls(server: Server, to: 'on' | 'off'): string {
+function switchTls(server: ConnectionTarget, to: 'on' | 'off'): string {
   if (!isUrl(server)) return `switch TLS ${to}`;
   return to === 'on' ? 'use https://' : 'use http://';
 }
 
-function isUrl({ where }: Server): boolean {
+function isUrl({ where }: ConnectionTarget): boolean {
   return /^https?:\/\//.test(where);
 }

@@ -20,12 +20,12 @@ import { ValidationError } from '../core/errors';
  */
 
 const PROPERTIES = ['message_id', 'correlation_id', 'type', 'app_id', 'routing_key'] as const;
-export type Property = (typeof PROPERTIES)[number];
+export type AmqpProperty = (typeof PROPERTIES)[number];
 
 export type Location =
   | { readonly kind: 'data'; readonly names: readonly string[] }
   | { readonly kind: 'header'; readonly name: string }
-  | { readonly kind: 'property'; readonly name: Property };
+  | { readonly kind: 'property'; readonly name: AmqpProperty };
 
 export type ParsedPath =
   | { readonly kind: 'path'; readonly locations: readonly Location[] }

@@ -1,5 +1,5 @@
 /** The summed usage of LLM requests, for one task or for many. */
-export interface Usage {
+export interface SummedUsage {
   readonly calls: number;
   /** Prompt tokens, including cached tokens. */
   readonly input: number;
@@ -13,8 +13,8 @@ export interface Usage {
   readonly shared: number;
 }
 
-/** `Usage` as stored in Redis, with additional fields that describe its accuracy. */
-export interface StoredUsage extends Usage {
+/** `SummedUsage` as stored in Redis, with additional fields that describe its accuracy. */
+export interface StoredUsage extends SummedUsage {
   /** The number of requests whose cost is an estimate, for example after a timeout. */
   readonly estimated: number;
   /**

@@ -10,7 +10,7 @@ import {
   REFERENCES,
 } from './keywords';
 import { SchemaError, showPath } from './problem';
-import { type DynamicScope, type Located, References } from './references';
+import { type DynamicScope, type LocatedSchema, References } from './references';
 
 /**
  * A schema of any draft, rewritten as draft 2020-12 with all references resolved. The validator, `Cleaner` and cycle
@@ -49,7 +49,7 @@ export const isDraft7OrOlder = ({ $schema }: JsonObject): boolean =>
 
 interface Target {
   readonly index: number;
-  readonly located: Located;
+  readonly located: LocatedSchema;
   readonly scope: DynamicScope;
   /**
    * The referenced subschemas that apply to the same value as this subschema, rather than to a field or item of it. A
@@ -70,7 +70,7 @@ export function normalize(document: JsonObject): NormalizedSchema {
    * Returns the `Target` entry for a referenced subschema, creating it on first use. Each dynamic scope gets its own
    * entry, because `$dynamicRef` may resolve differently in each.
    */
-  function targetOf(located: Located, scope: DynamicScope): Target {
+  function targetOf(located: LocatedSchema, scope: DynamicScope): Target {
     const anchors = [...scope].map(([name, { path }]) => [name, path]).sort();
     const key = JSON.stringify([located.path, anchors]);
     const target = targets.get(key) ?? { index: targets.size, located, scope, inPlace: [] };
@@ -78,7 +78,12 @@ export function normalize(document: JsonObject): NormalizedSchema {
     return target;
   }
 
-  function rewrite(at: Located, outer: DynamicScope, owner: Target, isInPlace: boolean): Json {
+  function rewrite(
+    at: LocatedSchema,
+    outer: DynamicScope,
+    owner: Target,
+    isInPlace: boolean,
+  ): Json {
     const { schema, path, base } = at;
     if (!isObject(schema)) return schema;
     sources.set(schema, path);

@@ -3,7 +3,7 @@ import { type Path, SCHEMA_MAPS, splitPointer, valueAt } from './keywords';
 import { SchemaError, show, showPath } from './problem';
 
 /** A subschema together with its location in the document. */
-export interface Located {
+export interface LocatedSchema {
   readonly schema: Json;
   readonly path: Path;
   /** The URI of the nearest `$id`, against which the references of the subschema are resolved. */
@@ -14,7 +14,7 @@ export interface Located {
  * Maps each dynamic anchor on the evaluation path to the outermost subschema that declares it. `$recursiveAnchor` uses
  * the name ''.
  */
-export type DynamicScope = ReadonlyMap<string, Located>;
+export type DynamicScope = ReadonlyMap<string, LocatedSchema>;
 
 const DEFAULT_BASE = 'schema://document/root';
 const DEFINITIONS = [...SCHEMA_MAPS, '$defs', 'definitions'];
@@ -23,10 +23,10 @@ const LITERALS = ['const', 'enum', 'default', 'examples'];
 
 /** Resolves references within one document. Other documents are never loaded. */
 export class References {
-  readonly root: Located;
-  private readonly byUri = new Map<string, Located>();
+  readonly root: LocatedSchema;
+  private readonly byUri = new Map<string, LocatedSchema>();
   private readonly bases = new Map<Json, string>();
-  private readonly dynamicAnchors = new Map<string, Map<string, Located>>();
+  private readonly dynamicAnchors = new Map<string, Map<string, LocatedSchema>>();
 
   constructor(document: JsonObject) {
     this.index(document, [], DEFAULT_BASE);
@@ -34,7 +34,7 @@ export class References {
   }
 
   /** @param base the parent schema's base URI */
-  locate(schema: Json, path: Path, base: string): Located {
+  locate(schema: Json, path: Path, base: string): LocatedSchema {
     return { schema, path, base: this.bases.get(schema) ?? base };
   }
 
@@ -42,13 +42,13 @@ export class References {
    * Returns `scope` plus the dynamic anchors that are declared under the URI `base`. If `scope` already has an anchor
    * with the same name, the existing anchor is kept.
    */
-  enter(scope: DynamicScope, { base }: Located): DynamicScope {
+  enter(scope: DynamicScope, { base }: LocatedSchema): DynamicScope {
     const anchors = this.dynamicAnchors.get(base);
     return anchors ? new Map([...anchors, ...scope]) : scope;
   }
 
   /** @throws SchemaError if the reference cannot be resolved within this document */
-  resolve(keyword: string, from: Located, scope: DynamicScope): Located {
+  resolve(keyword: string, from: LocatedSchema, scope: DynamicScope): LocatedSchema {
     const reference = valueAt(from.schema, [keyword]);
     const parts = typeof reference === 'string' ? splitUri(reference, from.base) : undefined;
     const target = parts && this.find(...parts);
@@ -64,7 +64,7 @@ export class References {
     return (isDynamic && scope.get(anchor)) || target;
   }
 
-  private find(uri: string, fragment: string): Located | undefined {
+  private find(uri: string, fragment: string): LocatedSchema | undefined {
     const resource = this.byUri.get(uri);
     if (fragment === '' || fragment === '/') return resource;
     if (!fragment.startsWith('/')) return this.byUri.get(`${uri}#${fragment}`);
@@ -94,7 +94,7 @@ export class References {
     }
     const dynamic = $recursiveAnchor === true ? '' : $dynamicAnchor;
     if (typeof dynamic === 'string') {
-      const known = this.dynamicAnchors.get(base) ?? new Map<string, Located>();
+      const known = this.dynamicAnchors.get(base) ?? new Map<string, LocatedSchema>();
       this.dynamicAnchors.set(base, known.set(dynamic, located));
     }
     for (const [keyword, value] of Object.entries(schema)) {

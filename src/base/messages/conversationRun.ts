@@ -16,7 +16,14 @@ import { callbacksIn, foreignHeaders, originOf } from './decode';
 import { propertiesOf, type Unrouted } from './encode';
 import { claimsWithin, grantsHeader, grantsOf } from './grants';
 import { valueAt } from './paths';
-import { claimOf, dataOf, entriesIn, type Entry, ORIGINAL, withPayloadMark } from './runData';
+import {
+  claimOf,
+  dataOf,
+  entriesIn,
+  type MessageEntry,
+  ORIGINAL,
+  withPayloadMark,
+} from './runData';
 
 /* Combines the debounced messages of a conversation into a single task, called a run. */
 
@@ -93,7 +100,7 @@ export function toStoredMessage(
   };
 }
 
-function readableReference(reference: TaskBody, entries: readonly Entry[]): TaskBody {
+function readableReference(reference: TaskBody, entries: readonly MessageEntry[]): TaskBody {
   const whole = readable(reference as JsonObject, ENTRY_LEVELS) as TaskBody;
   if (entries.length === 0) return whole;
   // `entries` is a batch of chat messages that another agent forwarded. Apply the JSON depth limit to each message
@@ -123,7 +130,7 @@ function readable(value: Json, levels: number): Json {
  */
 function textOfRun(textFrom: string, delivery: Delivery, data: JsonObject): string | undefined {
   const found = valueAt(textFrom, delivery, data);
-  const ofLast = valueAt(textFrom, delivery, dataOf(entriesIn(data).at(-1) as Entry));
+  const ofLast = valueAt(textFrom, delivery, dataOf(entriesIn(data).at(-1) as MessageEntry));
   return (found === ofLast ? undefined : found) ?? valueAt('data.text', delivery, data);
 }
 
@@ -256,11 +263,11 @@ function runData(messages: readonly StoredMessage[]): JsonObject {
  * Returns the `data.messages` entries for one stored message, normally a single entry. A batch that another agent
  * forwarded with Hand Off is flattened, so that repeated forwarding does not nest batches.
  */
-function entriesOf({ reference, sentAt, isRun }: StoredMessage): readonly Entry[] {
+function entriesOf({ reference, sentAt, isRun }: StoredMessage): readonly MessageEntry[] {
   const { estimate: _estimate, ...message } = reference as JsonObject;
   if (!isRun) return [{ ...message, sent_at: new Date(sentAt).toISOString() }];
   const entries = entriesIn(reference.data);
-  const last = entries.at(-1) as Entry;
+  const last = entries.at(-1) as MessageEntry;
   // This message is a batch forwarded by the Hand Off operation, which can set a new intent and data. Copy both into
   // the batch's last entry, because only the entries survive when the batch is combined with later chat messages.
   const isOfRun = (name: string) => Object.entries(ORIGINAL).flat().includes(name);

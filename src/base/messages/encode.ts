@@ -50,7 +50,7 @@ export interface NewTask {
 }
 
 /** The parts of a new task's message that do not come from the dispatch request. */
-export interface TaskDetails {
+export interface MessageParts {
   readonly body: Buffer;
   /** The idempotency key. */
   readonly key: string;
@@ -89,7 +89,7 @@ export interface TaskDetails {
  * Builds the message for a new task. It never sets `expiration`, because RabbitMQ would drop an expired task silently,
  * whereas a task past its deadline is dead-lettered.
  */
-export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
+export function taskMessage(request: NewTask, details: MessageParts): Outgoing {
   const { reference, delayMs, exchange, routingKey, priority, traceparent } = request;
   const { messageId = randomUUID(), now = currentTime(), child, parent, round = 0, hops } = details;
   const { callbacks = [], client } = details;
@@ -140,8 +140,8 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
 /** The template for the join task, which is sent when a group closes. It is stored before any child is published. */
 export interface JoinSpec
   extends
-    Pick<TaskDetails, 'parent' | 'round' | 'callbacks' | 'client'>,
-    Pick<TaskDetails, 'hasFixedTenant' | 'hasInheritedTenant'>,
+    Pick<MessageParts, 'parent' | 'round' | 'callbacks' | 'client'>,
+    Pick<MessageParts, 'hasFixedTenant' | 'hasInheritedTenant'>,
     Pick<NewTask, 'priority' | 'traceparent'> {
   /** Distinguishes the group from others with the same ID. Set when the group is registered. */
   readonly nonce?: string | undefined;

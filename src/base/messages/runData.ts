@@ -18,27 +18,27 @@ import { looksLikeClaim } from './claims';
 export const ORIGINAL = { text: 'original_text', messages: 'original_messages' } as const;
 
 /** An element of `data.messages`. */
-export type Entry = JsonObject;
+export type MessageEntry = JsonObject;
 
-const isEntry = (value: Json): value is Entry =>
+const isEntry = (value: Json): value is MessageEntry =>
   isObject(value) &&
   ['task_id', 'intent', 'sent_at'].every((name) => typeof value[name] === 'string');
 
 /** Returns the chat messages in `data.messages`. Empty if that field is absent or holds the sender's own data. */
-export function entriesIn(data: JsonObject | null | undefined): readonly Entry[] {
+export function entriesIn(data: JsonObject | null | undefined): readonly MessageEntry[] {
   const messages = data?.messages;
   return Array.isArray(messages) && messages.every(isEntry) ? messages : [];
 }
 
-export const dataOf = ({ data }: Entry): JsonObject => (isObject(data) ? data : {});
+export const dataOf = ({ data }: MessageEntry): JsonObject => (isObject(data) ? data : {});
 
 /** Returns the entry's `ref` if it refers to a stored payload. */
-export function claimOf({ ref }: Entry): string | undefined {
+export function claimOf({ ref }: MessageEntry): string | undefined {
   return typeof ref === 'string' && looksLikeClaim(ref) ? ref : undefined;
 }
 
 /** Sets the placeholder `payload: null` if the entry may load its stored payload, and otherwise removes `payload`. */
-export function withPayloadMark(entry: Entry, allowed: readonly string[]): Entry {
+export function withPayloadMark(entry: MessageEntry, allowed: readonly string[]): MessageEntry {
   const claim = claimOf(entry);
   if (claim === undefined) return entry;
   const { payload: _loaded, ...others } = entry;

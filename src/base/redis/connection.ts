@@ -3,7 +3,7 @@ import { Cluster, Redis, type RedisOptions } from 'ioredis';
 
 import { sleep } from '../core/timers';
 import { type RedisSettings, tlsOptions } from '../domain/settings';
-import { type Target, type Endpoint, hasNoReason } from './errors';
+import { type ProbedServer, type ServerAddress, hasNoReason } from './errors';
 
 /** Command timeout, in ms. Without it, a half-open socket could block a delivery forever. */
 export const RESPONSE_TIMEOUT_MS = 10_000;
@@ -79,13 +79,16 @@ export function openClient(settings: RedisSettings): RedisConnection {
  *
  * @param nodes returns the currently known Cluster nodes
  */
-export function openSubscriber(settings: RedisSettings, nodes: () => readonly Endpoint[]): Redis {
+export function openSubscriber(
+  settings: RedisSettings,
+  nodes: () => readonly ServerAddress[],
+): Redis {
   const own: RedisOptions = { lazyConnect: false, autoResubscribe: false };
   if (settings.kind !== 'cluster') return new Redis({ ...singleOptions(settings), ...own });
   let turn = Math.floor(Math.random() * settings.nodes.length);
-  const next = (): Endpoint => {
+  const next = (): ServerAddress => {
     const all = nodes();
-    return all[turn++ % all.length] as Endpoint;
+    return all[turn++ % all.length] as ServerAddress;
   };
   const subscriber: Redis = new Redis({
     ...reconnectingOptions(settings),
@@ -100,7 +103,7 @@ export function openSubscriber(settings: RedisSettings, nodes: () => readonly En
 }
 
 /** Creates a client for probing one server. It is not connected yet, and never reconnects. */
-export function openSingleClient(settings: RedisSettings, { at, by }: Target): Redis {
+export function openSingleClient(settings: RedisSettings, { at, by }: ProbedServer): Redis {
   const { sentinelUsername, sentinelPassword } = loginOf(settings);
   return new Redis({
     ...baseOptions(settings),
@@ -135,7 +138,7 @@ export function dropConnections(client: RedisConnection): void {
 }
 
 /** Returns the addresses of a Cluster's nodes. Empty before the client has connected, and for a non-Cluster client. */
-export function nodesOf(client: RedisConnection, role: 'all' | 'master'): Endpoint[] {
+export function nodesOf(client: RedisConnection, role: 'all' | 'master'): ServerAddress[] {
   if (client instanceof Redis) return [];
   return client.nodes(role).map(({ options: { host = '', port = 0 } }) => ({ host, port }));
 }

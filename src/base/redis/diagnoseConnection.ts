@@ -5,7 +5,7 @@ import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/e
 import { shellWord } from '../core/commands';
 import type { RedisSettings } from '../domain/settings';
 import { openSingleClient } from './connection';
-import { type Target, type Endpoint, redisCause } from './errors';
+import { type ProbedServer, type ServerAddress, redisCause } from './errors';
 
 /**
  * Finds out why connecting to Redis failed. ioredis only reports that none of several servers worked, so each server is
@@ -61,11 +61,11 @@ export async function diagnoseConnection(settings: RedisSettings): Promise<Diagn
 
 async function probeAll(
   settings: RedisSettings,
-  named: readonly Endpoint[],
-  by: Target['by'],
-  findPrimaries: (client: Redis, at: Endpoint) => Promise<Endpoint[]>,
+  named: readonly ServerAddress[],
+  by: ProbedServer['by'],
+  findPrimaries: (client: Redis, at: ServerAddress) => Promise<ServerAddress[]>,
 ): Promise<Diagnosis[]> {
-  const primaries = new Map<string, Endpoint>();
+  const primaries = new Map<string, ServerAddress>();
   const ofNamed = await Promise.all(
     named.map((at) =>
       probe(settings, { at, by }, async (client) => {
@@ -88,7 +88,11 @@ async function probeAll(
   ];
 }
 
-async function primaryOf(client: Redis, name: string, { host, port }: Endpoint): Promise<Endpoint> {
+async function primaryOf(
+  client: Redis,
+  name: string,
+  { host, port }: ServerAddress,
+): Promise<ServerAddress> {
   const found = await client.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name);
   const [primary, at] = (found ?? []) as string[];
   if (primary !== undefined) return { host: primary, port: Number(at) };
@@ -100,7 +104,7 @@ async function primaryOf(client: Redis, name: string, { host, port }: Endpoint):
 
 type SlotRange = [from: number, to: number, primary: [host: string, port: number]];
 
-async function primariesOf(client: Redis, { host, port }: Endpoint): Promise<Endpoint[]> {
+async function primariesOf(client: Redis, { host, port }: ServerAddress): Promise<ServerAddress[]> {
   if ((await client.cluster('INFO')).includes('cluster_state:ok')) {
     const ranges = (await client.cluster('SLOTS')) as unknown as SlotRange[];
     return ranges.map(([, , [primary, at]]) => ({ host: primary || host, port: at }));
@@ -124,7 +128,7 @@ function explainPrimary(failure: AgentSwarmError): AgentSwarmError {
 
 async function probe(
   settings: RedisSettings,
-  target: Target,
+  target: ProbedServer,
   question: (client: Redis) => Promise<unknown>,
 ): Promise<AgentSwarmError | undefined> {
   const client = openSingleClient(settings, target);
@@ -145,7 +149,7 @@ async function probe(
  * Sends a raw PING and returns the first chunk of the response. Returns an empty string if the server closes the
  * connection without responding, or is silent for `timeout` ms.
  */
-async function ping({ host, port }: Endpoint, timeout: number): Promise<string> {
+async function ping({ host, port }: ServerAddress, timeout: number): Promise<string> {
   return await new Promise((resolve) => {
     const socket = connect({ host, port, timeout });
     const end = (reply = '') => {

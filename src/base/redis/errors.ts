@@ -8,14 +8,14 @@ import type { RedisSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 import { redisWord } from '../core/commands';
 
-export interface Endpoint {
+export interface ServerAddress {
   readonly host: string;
   readonly port: number;
 }
 
 /** A Redis server or Sentinel that is probed individually. */
-export interface Target {
-  readonly at: Endpoint;
+export interface ProbedServer {
+  readonly at: ServerAddress;
   readonly by: 'server' | 'sentinel';
 }
 
@@ -44,7 +44,7 @@ const HOST_FIELDS = { standalone: 'Host', sentinel: 'Sentinels', cluster: 'Nodes
 export function redisCause(
   error: unknown,
   settings: RedisSettings,
-  target?: Target,
+  target?: ProbedServer,
 ): AgentSwarmError {
   if (isAgentSwarmError(error)) return error;
   const message = messageOf(error);
@@ -108,7 +108,7 @@ interface ErrorReply {
   /** The server that replied, worded to start a sentence: `Redis at <host:port>`. */
   readonly server: string;
   readonly where: string;
-  readonly by: Target['by'];
+  readonly by: ProbedServer['by'];
   readonly settings: RedisSettings;
   readonly text: string;
 }
@@ -258,6 +258,6 @@ function addressesOf(settings: RedisSettings): string {
   return `${settings.sentinels.map(addressOf).join(', ')} (Sentinels of "${settings.name}")`;
 }
 
-function addressOf({ host, port }: Endpoint): string {
+function addressOf({ host, port }: ServerAddress): string {
   return `${host}:${port}`;
 }

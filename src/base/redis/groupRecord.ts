@@ -5,7 +5,7 @@ import type { JoinCondition, JoinSpec } from '../messages/encode';
 import type { RedisClient } from './client';
 import {
   counter,
-  type Field,
+  type RecordField,
   flag,
   HashRecord,
   json,
@@ -35,7 +35,7 @@ export const nonceOf = (writer: string): string => writer.slice(0, NONCE_DIGITS)
 /** Properties whose names end in `At`, and `deadline`, are Unix time in ms, by the Redis clock. */
 const FIELDS = {
   /** `opening` while the children are being registered. Undefined if Redis has no record of the group. */
-  state: text('state') as Field<'opening' | 'open' | 'closed' | undefined>,
+  state: text('state') as RecordField<'opening' | 'open' | 'closed' | undefined>,
   nonce: { names: ['writer'], decode: ({ writer }: Stored) => writer && nonceOf(writer) },
   /** The requester and the call site of the fan-out, by which `openGroup.lua` recognises a repeated fan-out. */
   origin: text('origin'),
@@ -106,7 +106,7 @@ const FIELDS = {
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** LLM usage of the children and all their descendants. Undefined if the descendants made no LLM request. */
   swarmUsage: { names: [...USED_FIELDS, ...SWARM_FIELDS], decode: reportSwarmUsageIn },
-} satisfies Record<string, Field<unknown>>;
+} satisfies Record<string, RecordField<unknown>>;
 
 export type GroupField = keyof typeof FIELDS;
 

@@ -4,39 +4,39 @@ import type { RedisClient } from './client';
 export type Stored = Readonly<Record<string, string | undefined>>;
 
 /** A property of a record: the hash fields that it is stored in, and how to decode them. */
-export interface Field<T> {
+export interface RecordField<T> {
   readonly names: readonly string[];
   decode(stored: Stored): T;
 }
 
-export const text = (name: string): Field<string | undefined> => ({
+export const text = (name: string): RecordField<string | undefined> => ({
   names: [name],
   decode: (stored) => stored[name],
 });
 
-export const number = (name: string): Field<number | undefined> => ({
+export const number = (name: string): RecordField<number | undefined> => ({
   names: [name],
   decode: (stored) => (stored[name] === undefined ? undefined : Number(stored[name])),
 });
 
 /** A numeric field that defaults to 0. */
-export const counter = (name: string): Field<number> => ({
+export const counter = (name: string): RecordField<number> => ({
   names: [name],
   decode: (stored) => Number(stored[name] ?? 0),
 });
 
 /** A boolean field, stored as 1 for true, and absent or 0 for false. */
-export const flag = (name: string): Field<boolean> => ({
+export const flag = (name: string): RecordField<boolean> => ({
   names: [name],
   decode: (stored) => stored[name] === '1',
 });
 
-export const json = <T>(name: string): Field<T | undefined> => ({
+export const json = <T>(name: string): RecordField<T | undefined> => ({
   names: [name],
   decode: (stored) => (stored[name] ? (JSON.parse(stored[name]) as T) : undefined),
 });
 
-type Fields<All> = Readonly<Record<keyof All, Field<unknown>>>;
+type Fields<All> = Readonly<Record<keyof All, RecordField<unknown>>>;
 
 /** The properties `F` of a record, decoded. */
 export type RecordOf<All extends Fields<All>, F extends keyof All> = {

@@ -1,4 +1,4 @@
-import type { Fields, List, Packed, Scalar, ScriptArgument, Shape } from './scriptTypes';
+import type { EntryFields, List, Packed, Scalar, ScriptArgument, Shape } from './scriptTypes';
 
 /*
  * Redis passes a script two arrays, KEYS and ARGV. This module converts named values to such an array, and generates
@@ -70,7 +70,7 @@ export class ScriptInputs {
   }
 }
 
-const isScalar = (entry: Scalar<unknown> | Fields): entry is Scalar<unknown> =>
+const isScalar = (entry: Scalar<unknown> | EntryFields): entry is Scalar<unknown> =>
   entry.kind === 'scalar';
 
 /** Quotes the name, because it may be a Lua keyword. */

@@ -10,10 +10,10 @@ export interface Scalar<Value> {
 }
 
 /** The fields of each entry in a list of records. */
-export type Fields = Readonly<Record<string, Scalar<unknown>>>;
+export type EntryFields = Readonly<Record<string, Scalar<unknown>>>;
 
 /** A list of any length. */
-export interface List<Entry extends Scalar<unknown> | Fields = Scalar<unknown> | Fields> {
+export interface List<Entry extends Scalar<unknown> | EntryFields = Scalar<unknown> | EntryFields> {
   readonly kind: 'list';
   readonly entry: Entry;
 }
@@ -89,7 +89,7 @@ export const lua = {
       (received) => `${received} ~= '' and (${type.read(received)}) or nil`,
     ),
   /** A list of values, or of records with the given fields. The keys of a script can include only one list. */
-  list: <Entry extends Scalar<unknown> | Fields>(entry: Entry): List<Entry> => ({
+  list: <Entry extends Scalar<unknown> | EntryFields>(entry: Entry): List<Entry> => ({
     kind: 'list',
     entry,
   }),

@@ -12,7 +12,7 @@ import type { RedisClient } from './client';
 import { batchWithFallback } from './batcher';
 import {
   counter,
-  type Field,
+  type RecordField,
   flag,
   HashRecord,
   json,
@@ -32,7 +32,7 @@ import { lua } from './scriptTypes';
 /** Properties whose names end in `At` or `Until` are Unix time in ms, by the Redis clock. */
 const FIELDS = {
   /** Undefined if Redis has no record of the task. */
-  state: text('state') as Field<TaskState | undefined>,
+  state: text('state') as RecordField<TaskState | undefined>,
   /** Fencing token of the latest lease. It only increases, so writes from a former lease holder can be rejected. */
   fence: number('fence'),
   /** Hash of the task's content, or its first 16 digits: compare it with `hasFingerprint`. */
@@ -216,13 +216,13 @@ const FIELDS = {
   /** The task's result in its stored form. Decode it with `resultOf`. */
   result: text('result'),
   /** How the result was obtained; undefined if it was reported explicitly. See `records/lua/shared/result.lua`. */
-  resultSource: text('result_source') as Field<'automatic' | 'missing' | undefined>,
+  resultSource: text('result_source') as RecordField<'automatic' | 'missing' | undefined>,
   /** The output of the workflow's last node, held here until the task is done and it becomes `result`. */
   output: text('output'),
   /** The attempt history, and the history from before the last replay. Decode both with `attemptsOf`. */
   history: text('history'),
   historyBeforeReplay: text('earlier'),
-} satisfies Record<string, Field<unknown>>;
+} satisfies Record<string, RecordField<unknown>>;
 
 /** A task's message counts as lost when it is overdue by this many ms, for example because its queue was purged. */
 export const GRACE_MS = 5 * 60_000;

@@ -24,7 +24,7 @@ export interface Allowlists {
  * - `ambiguous_path`: the path starts with an entry's path, but a server might resolve it to a path outside the entry.
  * - `reserved`: an entry covers the URL, but the URL belongs to another API client.
  */
-export type Verdict =
+export type UrlVerdict =
   | 'allowed'
   | `other_${'host' | 'scheme' | 'port' | 'path' | 'query'}`
   | 'ambiguous_path'
@@ -53,7 +53,11 @@ export function parseUrl(text: string): URL | undefined {
  *
  * @param client the API client that supplied the URL; undefined for other senders
  */
-export function judge(url: URL, { addresses, clients = [] }: Allowlists, client?: string): Verdict {
+export function judge(
+  url: URL,
+  { addresses, clients = [] }: Allowlists,
+  client?: string,
+): UrlVerdict {
   const own = clients.filter(({ name }) => name === client);
   const entries = entriesAtHost(url, own.length > 0 ? own.flatMap(({ urls }) => urls) : addresses);
   const covering = entries.filter((entry) => covers(entry, url));
@@ -75,7 +79,7 @@ export function judge(url: URL, { addresses, clients = [] }: Allowlists, client?
  *
  * @param entries the entries for the URL's host, none of which covers the URL
  */
-function mismatchOf(url: URL, entries: readonly URL[]): Verdict {
+function mismatchOf(url: URL, entries: readonly URL[]): UrlVerdict {
   if (entries.length === 0) return 'other_host';
   if (entries.every(({ protocol }) => protocol !== url.protocol)) return 'other_scheme';
   const near = entries.filter((entry) => isAtOrigin(entry, url));

@@ -4,7 +4,7 @@ import type { RedisClient } from '../../base/redis/client';
 import { MAX_SHARE, type Memory, readFullest } from '../../base/redis/memory';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
-import { GIVE_UP_MS, jitter, type Verdict } from './retryPolicy';
+import { GIVE_UP_MS, jitter, type CallbackVerdict } from './retryPolicy';
 import { type CallbackReport, reportCallbacks } from './urls';
 
 /** How long a callback is leased to the process that sends it. Must exceed the response timeout. */
@@ -71,7 +71,7 @@ export class PendingCallbacks {
   }
 
   /** Records the result of an attempt. Returns false if another process has taken over or finished the callback. */
-  async finish([permit, entry]: Leased, verdict: Verdict): Promise<boolean> {
+  async finish([permit, entry]: Leased, verdict: CallbackVerdict): Promise<boolean> {
     const problem = mask(verdict.problem);
     const args = { ...verdict, permit, entry, problem, jitter: jitter(Math.random()) };
     return (await finishScript.run(this.redis, this.keys, args)) === 1;
@@ -150,10 +150,10 @@ const finishScript = luaScript(__dirname, 'finishCallback', {
   args: {
     permit: lua.text,
     entry: lua.text,
-    next: lua.choice<Verdict['next']>(),
+    next: lua.choice<CallbackVerdict['next']>(),
     problem: lua.text,
     retryInMs: lua.number,
-    health: lua.choice<Verdict['health']>(),
+    health: lua.choice<CallbackVerdict['health']>(),
     pauseMs: lua.number,
     jitter: lua.number,
   },

@@ -24,12 +24,12 @@ const MAX_RETRY_AFTER_MS = HOUR_MS;
 type ReceiverHealth = 'responding' | 'throttling' | 'unavailable' | 'hanging' | 'unknown';
 
 /** The result of an attempt, or the reason why no request was sent. */
-export type Attempt =
+export type CallbackAttempt =
   | PostResult
   | { readonly kind: 'forbidden'; readonly problem: string }
   | { readonly kind: 'paused'; readonly problem: string; readonly ms: number };
 
-export interface Verdict {
+export interface CallbackVerdict {
   /** The next step. `gone` (HTTP 410) and `expired` (the retry period is over) abandon the callback. */
   readonly next: 'delivered' | 'retry' | 'gone' | 'expired';
   /** The error message, or an empty string if nothing failed. */
@@ -47,9 +47,9 @@ export interface Verdict {
  * @param ageMs time since the task ended
  * @param random a number from 0 to 1, for the jitter
  */
-export function judge(attempt: Attempt, ageMs: number, random: number): Verdict {
+export function judge(attempt: CallbackAttempt, ageMs: number, random: number): CallbackVerdict {
   const noDelay = { problem: '', pauseMs: 0, retryInMs: 0 };
-  const failed = (problem: string, health: ReceiverHealth, retryAfterMs = 0): Verdict => {
+  const failed = (problem: string, health: ReceiverHealth, retryAfterMs = 0): CallbackVerdict => {
     const backoffMs = backoffByAge(ageMs, BACKOFF);
     const leftMs = GIVE_UP_MS - ageMs;
     return {

@@ -7,7 +7,7 @@ import { lua } from '../../base/redis/scriptTypes';
 import { type Leased, PendingCallbacks } from './pending';
 import { post } from './post';
 import type { CallbackRequest, DueCallback } from './request';
-import { type Attempt, judge } from './retryPolicy';
+import { type CallbackAttempt, judge } from './retryPolicy';
 
 export interface CallbackSenderOptions {
   readonly redis: RedisClient;
@@ -79,7 +79,7 @@ export class CallbackSender {
   private async attempt(
     request: Extract<CallbackRequest, { kind: 'request' }>,
     signal: AbortSignal,
-  ): Promise<Attempt> {
+  ): Promise<CallbackAttempt> {
     // A Retry-After response pauses the callbacks from all queues to that receiver. Another queue's trigger may have
     // received such a response, so check Redis for a pause before sending.
     const [ms, problem] = await this.pause(request.url, 0, '');

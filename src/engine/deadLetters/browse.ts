@@ -326,12 +326,12 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
 }
 
 /** The number of dead letters for each value of a field, most frequent value first. */
-export type Counts = Readonly<Record<string, number>>;
+export type CountsByValue = Readonly<Record<string, number>>;
 
 const FIELDS = ['reason', 'intent', 'tenant', 'error'] as const;
 
 /** Dead letters counted by their fields, and by cause. An unknown value is counted as `(none)`. */
-export type Groups = Readonly<Record<(typeof FIELDS)[number], Counts>> & {
+export type Groups = Readonly<Record<(typeof FIELDS)[number], CountsByValue>> & {
   /** Counts per cause, most frequent first. */
   readonly causes: readonly CauseCount[];
 };
@@ -372,6 +372,6 @@ export class DeadLetterCounts {
 const counted = (counts: ReadonlyMap<string, unknown>, name: string): string =>
   counts.has(name) || counts.size < MAX_VALUES ? name : '(others)';
 
-function sorted(counts: ReadonlyMap<string, number>): Counts {
+function sorted(counts: ReadonlyMap<string, number>): CountsByValue {
   return Object.fromEntries([...counts].sort(([, a], [, b]) => b - a));
 }

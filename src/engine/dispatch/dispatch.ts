@@ -8,7 +8,7 @@ import { readSettings } from '../../base/core/validation';
 import { currentTime } from '../../base/core/time';
 import { Semaphore } from '../../base/core/semaphore';
 import { claimsNamed } from '../../base/messages/claims';
-import type { TaskDetails } from '../../base/messages/encode';
+import type { MessageParts } from '../../base/messages/encode';
 import {
   BrokerAvailability,
   type CheckingPublisher,
@@ -39,7 +39,7 @@ import {
   sendTask,
 } from './sendTask';
 
-type TenantMark = Pick<TaskDetails, 'hasFixedTenant' | 'hasInheritedTenant'>;
+type TenantMark = Pick<MessageParts, 'hasFixedTenant' | 'hasInheritedTenant'>;
 
 export interface DispatchWork {
   readonly count: number;
@@ -151,7 +151,7 @@ interface PreparedTask extends Prepared {
   readonly formerKey?: string | undefined;
   readonly round: number;
   readonly callbacks: readonly string[];
-  readonly marks: TenantMark & Pick<TaskDetails, 'sender'>;
+  readonly marks: TenantMark & Pick<MessageParts, 'sender'>;
 }
 
 class Dispatch {

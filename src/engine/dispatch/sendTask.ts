@@ -4,7 +4,7 @@ import { RejectedError, ValidationError, wasNotSent } from '../../base/core/erro
 import { CLAIM_PREFIX, MAX_REFERENCE_BYTES } from '../../base/domain/names';
 import { type DispatchSettings, messageSchema } from '../../base/domain/settings';
 import { checkData, type DataSchema } from '../../base/jsonSchema/dataSchema';
-import { type TaskDetails, taskMessage } from '../../base/messages/encode';
+import { type MessageParts, taskMessage } from '../../base/messages/encode';
 import type { Outgoing, Publisher } from '../../base/domain/message';
 import type { JsonObject } from '../../base/core/json';
 import { type TaskBody, withCleanNames } from '../../base/domain/taskBody';
@@ -176,7 +176,7 @@ export async function hasConversations(
  * Whether sending the task may wait for Redis: to store its data, to check its payload references, or for the key that
  * signs its callbacks. The next task with the same key must then wait until this one is sent, or it would run first.
  */
-export const mayBeOvertaken = (task: Prepared & Pick<TaskDetails, 'callbacks'>): boolean =>
+export const mayBeOvertaken = (task: Prepared & Pick<MessageParts, 'callbacks'>): boolean =>
   task.offload || task.body.includes(CLAIM_PREFIX) || Boolean(task.callbacks?.length);
 
 /** The dependencies of `sendTask`. */
@@ -187,8 +187,8 @@ export interface SendingContext {
   readonly passOn?: PassOn | undefined;
 }
 
-type OwnDetails = Omit<TaskDetails, 'body' | 'fingerprint' | 'claim' | 'rights'> &
-  Partial<Pick<TaskDetails, 'fingerprint'>>;
+type OwnDetails = Omit<MessageParts, 'body' | 'fingerprint' | 'claim' | 'rights'> &
+  Partial<Pick<MessageParts, 'fingerprint'>>;
 
 /**
  * Sends a task: stores large data, signs the message and publishes it. The stored data is deleted again if the message

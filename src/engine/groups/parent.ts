@@ -5,10 +5,10 @@ import type { JoinSpec } from '../../base/messages/encode';
 import type { RedisClient } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
-import type { SwarmTask } from '../../llm/spending/swarmLedger';
+import type { ChargedTask } from '../../llm/spending/swarmLedger';
 
 /** The task that calls Fan Out or Hand Off, with the fencing token of its current attempt. */
-export interface Parent extends SwarmTask {
+export interface Parent extends ChargedTask {
   /** The length of the chain of tasks that led to this task, each sent by the previous one. */
   readonly round?: number | undefined;
   /** The API client that sent the task. */

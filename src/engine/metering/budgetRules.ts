@@ -5,7 +5,7 @@ import { DOLLAR } from '../../base/domain/usage';
 import { formatDollars } from '../../llm/costReports/format';
 import type { Budget } from '../../llm/spending/budgets';
 import { dayIn, endOf, monthOf } from '../../llm/spending/periods';
-import type { Swarm } from '../../llm/spending/swarmLedger';
+import type { ChargedSwarm } from '../../llm/spending/swarmLedger';
 import type { NodeOutcome } from '../tasks/outcomes/reportOutcome';
 
 /* Determines which budgets apply to an LLM request, and what happens to its task when a budget rejects it. */
@@ -94,7 +94,7 @@ export function swarmSettings(settings: readonly BudgetSettings[]): BudgetSettin
  * Returns the swarm's budget. Max Cost per Swarm can be set in the request's own settings, or inherited from the task's
  * parent. The lower value applies.
  */
-export function swarmBudget(own: BudgetSettings | undefined, swarm: Swarm): AppliedBudget[] {
+export function swarmBudget(own: BudgetSettings | undefined, swarm: ChargedSwarm): AppliedBudget[] {
   const limit = Math.min(own?.perSwarm ?? Infinity, swarm.limit ?? Infinity);
   if (limit === Infinity) return [];
   const label = labelIn(

@@ -1,7 +1,7 @@
 import type { LiveToken } from '../../base/domain/task';
 import { type WithRedis, withRedisIfFast } from '../../base/redis/client';
 import {
-  type Origin,
+  type HistoryOrigin,
   originOf,
   recordOf,
   type TurnRecord,
@@ -101,7 +101,7 @@ export async function beginTaskRequest(
 
 interface ResolvedRequest {
   readonly request: NamedRequest;
-  readonly origin: Origin;
+  readonly origin: HistoryOrigin;
   readonly names: CallNames;
 }
 

@@ -25,7 +25,7 @@ export interface Breakdown {
 }
 
 /** The LLM costs of one day. */
-export interface CostReport extends Breakdown {
+export interface DayReport extends Breakdown {
   /** The date, such as `2026-12-24`. Each request is dated in the time zone of the node that made it. */
   readonly day: string;
   /** The tasks that made requests on this day, each with its total cost, including other days. */
@@ -95,7 +95,7 @@ export async function readCosts(
   redis: RedisClient,
   day = dayIn(UTC),
   most = Infinity,
-): Promise<CostReport> {
+): Promise<DayReport> {
   const keys = redis.keys.costs(day);
   const last = Number.isFinite(most) ? most - 1 : -1;
   const highest = async (key: string) => {
@@ -130,7 +130,7 @@ export async function readCostlyTasks(
   redis: RedisClient,
   day: string,
   most: number,
-): Promise<(CostReport['tasks'][number] & { readonly queueId: string })[]> {
+): Promise<(DayReport['tasks'][number] & { readonly queueId: string })[]> {
   const { tasks, usage } = redis.keys.costs(day);
   const [found, unpriced] = await redis.ask((client) =>
     Promise.all([

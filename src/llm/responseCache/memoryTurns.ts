@@ -42,7 +42,7 @@ interface Turn {
 }
 
 /** Identifies the chat history that a request would have had if earlier attempts had not added turns to it. */
-export interface Origin {
+export interface HistoryOrigin {
   readonly historyId: string;
   /**
    * The hash of the chat turns that the task attempt added to memory before making this request, or '' if it added
@@ -55,7 +55,7 @@ export interface Origin {
  * Describes the LLM request that produced a chat turn (a user message and its reply): which task attempt sent it, and
  * with what chat history.
  */
-export interface TurnRecord extends Origin {
+export interface TurnRecord extends HistoryOrigin {
   readonly fence: number;
   readonly history: string;
   /**
@@ -165,7 +165,7 @@ export function originOf(
   { question, historyId, history = '', turns }: Conversation,
   fence: number,
   records: ReadonlyMap<string, readonly TurnRecord[]>,
-): Origin {
+): HistoryOrigin {
   let added = '';
   let isAddedNow = true;
   for (const turn of turns.toReversed()) {
@@ -201,7 +201,7 @@ function fits({ history, recurs }: TurnRecord, before: string): boolean {
  */
 export function recordOf(
   { question, historyId, history, turns }: Conversation,
-  origin: Origin,
+  origin: HistoryOrigin,
   fence: number,
   response: string,
 ): { key: string; record: TurnRecord } | undefined {

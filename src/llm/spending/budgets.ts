@@ -11,7 +11,7 @@ import { lua } from '../../base/redis/scriptTypes';
 import { bookAbandonedRequests } from './inFlight';
 import { dayIn, daysOfMonth, endOf, monthOf, UTC } from './periods';
 import { KEEP_MS, recordNotSent } from './recordCosts';
-import { costOfSwarm, costOfTask, type Swarm } from './swarmLedger';
+import { costOfSwarm, costOfTask, type ChargedSwarm } from './swarmLedger';
 
 /*
  * Enforces budgets across processes. Before an LLM request is sent, its estimated cost is reserved atomically in all of
@@ -28,7 +28,7 @@ export interface Budget {
   /** If set, the limit applies to the total cost of this task. */
   readonly task?: TaskName | undefined;
   /** If set, the limit applies to the total cost of this swarm (a root task and everything it fans out). */
-  readonly swarm?: Swarm | undefined;
+  readonly swarm?: ChargedSwarm | undefined;
 }
 
 /** The amount set aside for an LLM request in its budgets, until the actual cost is recorded. */

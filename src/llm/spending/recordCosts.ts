@@ -6,7 +6,13 @@ import {
   serializeMembership,
 } from '../../base/domain/groups';
 import type { LiveToken } from '../../base/domain/task';
-import { STORED_FIELDS, type StoredUsage, SWARM, type Usage, USED } from '../../base/domain/usage';
+import {
+  STORED_FIELDS,
+  type StoredUsage,
+  SWARM,
+  type SummedUsage,
+  USED,
+} from '../../base/domain/usage';
 import type { RedisClient, WithRedis } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
@@ -37,7 +43,7 @@ export interface PaidCall {
   readonly day: string;
   /** The ID of the request's budget reservation. */
   readonly reservation?: string | undefined;
-  readonly used: Omit<Usage, 'shared'>;
+  readonly used: Omit<SummedUsage, 'shared'>;
   /** What an unpriced request counts against budgets, in billionths of a dollar. No report includes it. */
   readonly assumed?: number | undefined;
   /** Whether `used` is an estimate. */
@@ -354,7 +360,7 @@ export async function recordNotSent(
   );
 }
 
-/** `Usage` fields and their amounts. An amount is text, because that of `unmetered` is JSON. */
+/** `SummedUsage` fields and their amounts. An amount is text, because that of `unmetered` is JSON. */
 const SHARE = lua.list({ name: lua.text, amount: lua.text });
 const STEP = lua.optional(lua.choice<NonNullable<Tracking['step']>>());
 

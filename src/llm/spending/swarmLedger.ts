@@ -23,7 +23,7 @@ import { readTask } from '../../base/redis/taskRecord';
  */
 
 /** The task fields needed to find a task's swarm. */
-export type SwarmTask = TaskName & Pick<LiveToken, 'fence' | 'since' | 'rights'>;
+export type ChargedTask = TaskName & Pick<LiveToken, 'fence' | 'since' | 'rights'>;
 
 /** A task to which the usage of its descendants is added. */
 export interface Ancestor extends TaskName {
@@ -45,7 +45,7 @@ export interface Lineage {
 }
 
 /** The swarm that an LLM request is charged to, with the data needed to check its budget. */
-export interface Swarm extends Pick<Lineage, 'swarm' | 'limit'> {
+export interface ChargedSwarm extends Pick<Lineage, 'swarm' | 'limit'> {
   /**
    * The swarm's root task. Set only if the root itself is making the request. Until the root first fans out, its cost
    * must be read from its task record.
@@ -75,10 +75,10 @@ const idOf = (...identity: readonly unknown[]): string =>
 export const swarmOfExecution = (name: string): string => idOf(name);
 
 /** Returns the ID of the swarm that a task without a parent starts when it fans out. */
-export const swarmRootedAt = ({ queueId, key, since }: SwarmTask): string =>
+export const swarmRootedAt = ({ queueId, key, since }: ChargedTask): string =>
   idOf(queueId, key, since);
 
-export const groupJoinedBy = ({ key, rights }: SwarmTask): GroupName | undefined =>
+export const groupJoinedBy = ({ key, rights }: ChargedTask): GroupName | undefined =>
   mayJoin(rights) ? readJoinKey(key) : undefined;
 
 /**
@@ -95,7 +95,7 @@ export async function readLineage(
   return lineage && nonce === name.nonce ? (JSON.parse(lineage) as Lineage) : undefined;
 }
 
-async function locate(redis: RedisClient, task: SwarmTask) {
+async function locate(redis: RedisClient, task: ChargedTask) {
   const record = await readTask(redis, task, 'membership', 'fingerprint', 'swarm', 'swarmLimit');
   const child = parseMembership(record.membership);
   const joined = groupJoinedBy(task);
@@ -116,7 +116,7 @@ const pathOf = (swarm: string, ancestors: readonly TaskName[]): string[] => [
  * Returns the names from a swarm's root down to a task, as the task's children will see them. The first name is the
  * swarm ID, which also stands for a root that has no task.
  */
-export async function pathInSwarm(redis: RedisClient, task: SwarmTask): Promise<string[]> {
+export async function pathInSwarm(redis: RedisClient, task: ChargedTask): Promise<string[]> {
   const { isJoin, lineage, swarm } = await locate(redis, task);
   const above = lineage?.ancestors ?? [];
   return pathOf(swarm, isJoin && lineage ? above : [task, ...above]);
@@ -139,9 +139,9 @@ export async function ancestorsOfChild(
  */
 export async function swarmOfTask(
   redis: RedisClient,
-  task: SwarmTask,
+  task: ChargedTask,
   declared: number | undefined,
-): Promise<Swarm> {
+): Promise<ChargedSwarm> {
   const { record, lineage, swarm } = await locate(redis, task);
   if (declared !== undefined && declared < (record.swarmLimit ?? Infinity)) {
     await markSwarm(redis, task, { limit: declared });
@@ -155,7 +155,7 @@ export async function swarmOfRootExecution(
   redis: RedisClient,
   swarm: string,
   declared: number | undefined,
-): Promise<Swarm> {
+): Promise<ChargedSwarm> {
   const stored = await redis.ask((client) => client.hget(redis.keys.swarm(swarm), 'limit'));
   const limit = stored === null ? undefined : Number(stored);
   if (declared !== undefined && declared < (limit ?? Infinity)) {
@@ -173,7 +173,7 @@ export async function swarmOfRootExecution(
  */
 export async function startLineage(
   redis: RedisClient,
-  starter: SwarmTask | string,
+  starter: ChargedTask | string,
   declared: number | undefined,
   deadlineMs: number,
 ): Promise<Lineage> {
@@ -203,7 +203,10 @@ export async function costOfTask(redis: RedisClient, task: TaskName): Promise<nu
 }
 
 /** Returns what a swarm has spent of its budget, in billionths of a dollar. */
-export async function costOfSwarm(redis: RedisClient, { swarm, root }: Swarm): Promise<number> {
+export async function costOfSwarm(
+  redis: RedisClient,
+  { swarm, root }: ChargedSwarm,
+): Promise<number> {
   const ledger = redis.keys.swarm(swarm);
   const [[cost, rootCost], assumed, own = 0] = await Promise.all([
     redis.ask((client) => client.hmget(ledger, 'cost', 'root_cost')),
@@ -273,7 +276,7 @@ async function updateLedger(
 
 const markSwarm = (
   redis: RedisClient,
-  { queueId, key, fence }: SwarmTask,
+  { queueId, key, fence }: ChargedTask,
   marks: { readonly rootOf?: string | undefined; readonly limit: number | undefined },
 ) => markSwarmScript.run(redis, { task: redis.keys.task(queueId, key) }, { fence, ...marks });
 

@@ -6,7 +6,7 @@ import { TIME_BOUNDS_MS } from '../../base/domain/task';
 import { checkProblems, PROBLEM_TYPES, PROBLEMS } from './problems/catalog';
 import { DEFAULT_THRESHOLDS } from './problems/thresholds';
 import {
-  type Counts,
+  type LifetimeCounts,
   modelOf,
   type ModelSnapshot,
   type QueueSnapshot,
@@ -18,7 +18,7 @@ import {
 } from './snapshot';
 
 /** Price of a million tokens, in any currency. */
-export interface Price {
+export interface PricePerMillion {
   readonly input: number;
   readonly output: number;
 }
@@ -36,7 +36,7 @@ type Labels = Record<string, string>;
  */
 export function metricsText(
   snapshot: Snapshot,
-  prices: ReadonlyMap<string, Price> = new Map(),
+  prices: ReadonlyMap<string, PricePerMillion> = new Map(),
 ): string {
   const page = new MetricsPage();
   for (const [source, result] of Object.entries(snapshot.sources)) {
@@ -51,7 +51,7 @@ export function metricsText(
   return page.text;
 }
 
-const priceOf = (rateLimit: string, prices: ReadonlyMap<string, Price>) =>
+const priceOf = (rateLimit: string, prices: ReadonlyMap<string, PricePerMillion>) =>
   prices.get(rateLimit) ?? prices.get(modelOf(rateLimit));
 
 /**
@@ -60,7 +60,7 @@ const priceOf = (rateLimit: string, prices: ReadonlyMap<string, Price>) =>
  */
 export function unusedPrices(
   { rateLimits, sources }: Snapshot,
-  prices: ReadonlyMap<string, Price> = new Map(),
+  prices: ReadonlyMap<string, PricePerMillion> = new Map(),
 ): string | undefined {
   const names = rateLimits.map(({ name }) => name);
   const used = new Set(names.flatMap((name) => [name, modelOf(name)]));
@@ -174,7 +174,7 @@ const DIRECTIONS = [
 function writeRateLimit(
   page: MetricsPage,
   { name, state, counts }: RateLimitSnapshot,
-  price?: Price,
+  price?: PricePerMillion,
 ): void {
   const labels = { rate_limit: name };
   if (state) writeRateLimitState(page, labels, state);
@@ -234,7 +234,12 @@ function writeRateLimitState(page: MetricsPage, labels: Labels, state: RateLimit
 
 const MILLION = 1_000_000;
 
-function writeCosts(page: MetricsPage, labels: Labels, counts: Counts, price?: Price): void {
+function writeCosts(
+  page: MetricsPage,
+  labels: Labels,
+  counts: LifetimeCounts,
+  price?: PricePerMillion,
+): void {
   const cost = (input = 0, output = 0) =>
     price && (input * price.input + output * price.output) / MILLION;
   const help = 'Token cost at the prices given with --price';
@@ -294,7 +299,7 @@ function writeBudget(page: MetricsPage, use: BudgetUse): void {
 }
 
 /** Returns the counters whose names start with `prefix`, with the prefix removed. */
-function withPrefix(counts: Counts, prefix: string): [name: string, count: number][] {
+function withPrefix(counts: LifetimeCounts, prefix: string): [name: string, count: number][] {
   return Object.entries(counts)
     .filter(([name]) => name.startsWith(prefix))
     .map(([name, count]) => [name.slice(prefix.length), count]);
@@ -324,7 +329,13 @@ export class MetricsPage {
   /**
    * Adds a cumulative histogram, built from the per-bucket counters `<from>:1`, `<from>:2` and so on that Redis keeps.
    */
-  histogram(name: string, help: string, labels: Labels, counts: Counts, from: string): void {
+  histogram(
+    name: string,
+    help: string,
+    labels: Labels,
+    counts: LifetimeCounts,
+    from: string,
+  ): void {
     if (withPrefix(counts, `${from}:`).length === 0) return;
     const lines = this.linesOf(name, help, 'histogram');
     let total = 0;

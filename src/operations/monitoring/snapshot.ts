@@ -42,10 +42,10 @@ import { type MissingInternal, readMissingInternals } from './missingInternals';
 import { readResumeProblem, type ResumeProblem } from '../../engine/groups/resumeHealth';
 
 /** Lifetime counters of a queue or rate limit, keyed by the field names that the Lua scripts write. */
-export type Counts = Readonly<Record<string, number>>;
+export type LifetimeCounts = Readonly<Record<string, number>>;
 
 /** Whether a data source (Redis, RabbitMQ or its management API) responded, with the error if it did not. */
-export type Source =
+export type SourceStatus =
   | { readonly ok: true }
   | {
       readonly ok: false;
@@ -54,7 +54,8 @@ export type Source =
       readonly isMissing?: true;
     };
 
-type SourceResult<T> = { readonly ok: true; readonly value: T } | Extract<Source, { ok: false }>;
+type SourceResult<T> =
+  { readonly ok: true; readonly value: T } | Extract<SourceStatus, { ok: false }>;
 
 /** The current state of a queue. A measurement is undefined if the server that provides it is unavailable. */
 export interface QueueSnapshot extends Pick<
@@ -103,7 +104,7 @@ export interface QueueSnapshot extends Pick<
    */
   readonly oldest?: number | undefined;
   readonly doneLastHour?: number | undefined;
-  readonly counts: Counts;
+  readonly counts: LifetimeCounts;
 }
 
 /**
@@ -123,7 +124,7 @@ export interface RateLimitSnapshot {
   /** The display name; see `titlesOf`. */
   readonly title: string;
   readonly state: RateLimitFigures | undefined;
-  readonly counts: Counts;
+  readonly counts: LifetimeCounts;
 }
 
 /** Matches an auto-generated rate limit name: `<provider>:<model>:<hash of the API key>`. */
@@ -173,9 +174,9 @@ export interface Snapshot {
   readonly at: Date;
   /** `rabbitmq` is undefined if only Redis is used (see `usesQueues`), and `management` without a Management URL. */
   readonly sources: {
-    readonly redis: Source;
-    readonly rabbitmq: Source | undefined;
-    readonly management: Source | undefined;
+    readonly redis: SourceStatus;
+    readonly rabbitmq: SourceStatus | undefined;
+    readonly management: SourceStatus | undefined;
   };
   readonly queues: readonly QueueSnapshot[];
   readonly rateLimits: readonly RateLimitSnapshot[];
@@ -307,7 +308,7 @@ export async function collectSnapshot(
 /** Reports RabbitMQ as missing if triggers have registered queues, whose problems would otherwise go unnoticed. */
 function missingBroker(
   registered: readonly RegisteredQueue[],
-): Extract<Source, { ok: false }> | undefined {
+): Extract<SourceStatus, { ok: false }> | undefined {
   const names = currentQueues(registered)
     .map(({ queue }) => queue)
     .sort();
@@ -329,7 +330,8 @@ export async function withDetails<T>(
   return redis.ok ? [snapshot, redis.value] : [{ ...snapshot, sources: { ...sources, redis } }];
 }
 
-const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: true } : result);
+const sourceOf = (result: SourceResult<unknown>): SourceStatus =>
+  result.ok ? { ok: true } : result;
 
 /**
  * Returns the names of the overflow queues that a trigger is configured to use. The list is empty unless the trigger
@@ -451,7 +453,7 @@ async function readQueue(redis: RedisClient, queueId: string) {
   return { counts, workflows, outage, holds, paused, now, missing, ...derived };
 }
 
-async function readCounts(redis: RedisClient, key: string): Promise<Counts> {
+async function readCounts(redis: RedisClient, key: string): Promise<LifetimeCounts> {
   const all = await redis.ask((client) => client.hgetall(key));
   return Object.fromEntries(Object.entries(all).map(([name, text]) => [name, Number(text)]));
 }

@@ -14,7 +14,7 @@ export const FILTERS = {
   problems: isProblem,
 } satisfies Record<string, (state: SwarmTaskState) => boolean>;
 
-export interface Selection {
+export interface OutlineSelection {
   readonly filter: keyof typeof FILTERS;
   /** IDs of the rows whose descendants are hidden. */
   readonly folded: readonly string[];
@@ -49,7 +49,7 @@ export interface Outline {
 
 export const ROWS_PER_PAGE = 100;
 
-export async function readOutline(swarm: Swarm, selection: Selection): Promise<Outline> {
+export async function readOutline(swarm: Swarm, selection: OutlineSelection): Promise<Outline> {
   const all = allRows(swarm, selection);
   // The root row is on every page, so it does not count towards the page size. A `sequel` row at the end does not count
   // either. That row shows what follows a group: a join task or a resumed execution.
@@ -66,7 +66,10 @@ export async function readOutline(swarm: Swarm, selection: Selection): Promise<O
   return { rows, page, pages };
 }
 
-function allRows({ tree, first, joins }: Swarm, { filter, folded }: Selection): OutlineRow[] {
+function allRows(
+  { tree, first, joins }: Swarm,
+  { filter, folded }: OutlineSelection,
+): OutlineRow[] {
   const matches: (state: SwarmTaskState) => boolean = FILTERS[filter];
   const rows: OutlineRow[] = [];
   const lastBelow = new Map<OutlineRow | undefined, OutlineRow>();

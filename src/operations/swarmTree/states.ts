@@ -30,11 +30,11 @@ export const isFinished = (state: SwarmTaskState | undefined): boolean =>
 export const isProblem = (state: SwarmTaskState): boolean =>
   state === 'retrying' || isFailure(state);
 
-export type Progress = Readonly<Record<SwarmTaskState | 'total' | 'finished', number>>;
+export type SwarmProgress = Readonly<Record<SwarmTaskState | 'total' | 'finished', number>>;
 
 export function progressOf(
   groups: readonly { readonly states: readonly SwarmTaskState[] }[],
-): Progress {
+): SwarmProgress {
   const counts = Object.fromEntries(SWARM_TASK_STATES.map((state) => [state, 0])) as Record<
     SwarmTaskState,
     number

@@ -5,7 +5,7 @@ import { isRequeued } from '../../engine/tasks/records/status';
 import { findTasks, isJoin, readSwarmTask, type Scope, type SwarmTask } from './children';
 import { isInVhost, readGroupHead, type SwarmGroup } from './group';
 import { rootOf } from './names';
-import { isFinished, type Progress, progressOf, type SwarmTaskState } from './states';
+import { isFinished, type SwarmProgress, progressOf, type SwarmTaskState } from './states';
 import { groupsIn, type Limits, readLedger, SwarmTree } from './tree';
 import { mostComplete, sumUsage, usageOfGroup } from './usage';
 
@@ -31,7 +31,7 @@ export interface Swarm {
   readonly joins: ReadonlyMap<SwarmGroup, SwarmTask>;
   readonly state: SwarmState;
   /** Counts of the children at all depths, by state. */
-  readonly progress: Progress;
+  readonly progress: SwarmProgress;
   readonly startedAt: number;
   readonly endedAt: number | undefined;
   readonly usage: UsageReport | undefined;

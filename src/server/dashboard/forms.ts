@@ -4,7 +4,7 @@ import { ValidationError } from '../../base/core/errors';
 import { truncate } from '../../base/core/text';
 import { PAGE_SIZE } from './ui/pager';
 
-export type Fields = Readonly<Partial<Record<string, string>>>;
+export type FormFields = Readonly<Partial<Record<string, string>>>;
 
 export const RELOAD = 'Reload the page and try again.';
 
@@ -30,7 +30,7 @@ export async function readFormValues({ req }: Context): Promise<URLSearchParams>
 }
 
 /** Reads the last value of each field, so that a submit button overrides a hidden field. */
-export const readForm = async (context: Context): Promise<Fields> =>
+export const readForm = async (context: Context): Promise<FormFields> =>
   Object.fromEntries(await readFormValues(context));
 
 /**
@@ -75,9 +75,9 @@ export function urlOf({ req }: Context): string {
  * Returns the URL to redirect to after a form submission. To prevent open redirects, anything but a relative dashboard
  * URL yields the overview.
  */
-export const backOf = ({ back = '' }: Fields): string =>
+export const backOf = ({ back = '' }: FormFields): string =>
   /^(?:\.\/|[a-z-]+)(?:\?[!-~]*)?$/.test(back) ? back : './';
 
 /** Converts the 1-based `page` parameter to a row offset. */
-export const offsetOf = ({ page }: Fields): number =>
+export const offsetOf = ({ page }: FormFields): number =>
   (positiveInteger('page', page || '1') - 1) * PAGE_SIZE;

@@ -1,14 +1,14 @@
 import type { RegisteredQueue } from '../../engine/queues/queues';
 import type { TaskFilter } from '../../engine/tasks/lists/listTasks';
 import type { Dashboard } from './dashboard';
-import { type Fields, oneOf } from './forms';
+import { type FormFields, oneOf } from './forms';
 
 /** The filters of a task list. The field names match the URL's query parameters. */
 export interface ListParams extends Pick<TaskFilter, 'text' | 'tenant' | 'error' | 'order'> {
   readonly queue?: string | undefined;
 }
 
-export const listParamsOf = ({ queue, text, tenant, error, order }: Fields): ListParams => ({
+export const listParamsOf = ({ queue, text, tenant, error, order }: FormFields): ListParams => ({
   queue: queue || undefined,
   text: text?.trim() || undefined,
   tenant: tenant?.trim() || undefined,

@@ -11,7 +11,12 @@ import {
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { Intake } from './intake';
 import type { IntakeSettings } from './intakeSettings';
-import { type IntakeResponse, respondToTasks, type TaskRequest, unavailable } from './taskRequests';
+import {
+  type IntakeResponse,
+  respondToTasks,
+  type IntakeRequest,
+  unavailable,
+} from './taskRequests';
 
 interface ThreadSettings {
   readonly queues: IntakeSettings['queues'];
@@ -21,7 +26,7 @@ interface ThreadSettings {
 
 interface ThreadRequest {
   /** The request to process, or undefined to make the worker thread close its connections. */
-  readonly request: TaskRequest | undefined;
+  readonly request: IntakeRequest | undefined;
   /** The port to which the worker thread posts its response. */
   readonly port: MessagePort;
 }
@@ -39,7 +44,7 @@ export class LargeRequests {
     private readonly log: (text: string) => void,
   ) {}
 
-  async respond(request: TaskRequest): Promise<IntakeResponse> {
+  async respond(request: IntakeRequest): Promise<IntakeResponse> {
     this.thread ??= this.start();
     return (await sendToThread(this.thread, request)) ?? unavailable('internal_error');
   }
@@ -60,7 +65,7 @@ export class LargeRequests {
 /** @returns the response, or undefined if the worker thread exits before responding */
 async function sendToThread(
   thread: Worker,
-  request: TaskRequest | undefined,
+  request: IntakeRequest | undefined,
 ): Promise<IntakeResponse | undefined> {
   const { port1, port2 } = new MessageChannel();
   const responded = once(port1, 'message') as Promise<[IntakeResponse | undefined]>;

@@ -5,7 +5,7 @@ import type { Json } from '../../base/core/json';
 import { type AcceptedTask, type Intake, MAX_TASKS } from './intake';
 
 /** An authorised request to submit tasks. It contains only plain data, so that it can be posted to a worker thread. */
-export interface TaskRequest {
+export interface IntakeRequest {
   readonly queue: string;
   readonly client: string;
   /** The tenant configured for the API client, if any. It overrides any tenant in the request. */
@@ -32,7 +32,7 @@ export interface IntakeResponse {
 /** Reads the tasks of a request and sends them to their queue. */
 export async function respondToTasks(
   intake: Intake,
-  request: TaskRequest,
+  request: IntakeRequest,
 ): Promise<IntakeResponse> {
   try {
     const { queue, client, tenant, contentType, base } = request;

@@ -12,7 +12,7 @@ import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { requireRedis } from '../../credentials';
-import { oneByOne, type Operation, Run } from '../../operation';
+import { oneByOne, type Operation, OperationContext } from '../../operation';
 
 // Month, From and To are not `required`: n8n would demand all of them when Period is an expression.
 const rangeEnd = { type: 'dateTime' as const, show: { period: ['range'] } };
@@ -81,7 +81,7 @@ export const getCostsOperation: Operation = {
           hint,
         );
       }
-      const { values } = new Run(context, form);
+      const { values } = new OperationContext(context, form);
       const withRedis = await requireRedis(context);
       const { usesWorkflowTimeZone } = behaviourOf(context.getNode());
       const timeZone = usesWorkflowTimeZone ? context.getTimezone() : undefined;

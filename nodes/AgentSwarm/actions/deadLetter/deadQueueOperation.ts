@@ -17,7 +17,7 @@ import { hintOnce } from '../../../lib/forms/hints';
 import { FROM_LIST, queueField } from '../../../lib/forms/queueFields';
 import { behaviourOf, since } from '../../../lib/forms/versions';
 import { redisIfChosen } from '../../credentials';
-import { oneByOne, type Operation, type OperationTexts, Run } from '../../operation';
+import { oneByOne, type Operation, type OperationTexts, OperationContext } from '../../operation';
 import { type Reach, reachOption } from '../../reach';
 
 /** Maps the engine's setting names to form labels, for validation errors. */
@@ -115,7 +115,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
   };
   const labels = { ...LABELS, limit: isChange ? 'Max Dead Letters' : 'Limit' };
   const prepare = async (context: IExecuteFunctions) => {
-    const { values, reach, operator } = new Run(context, fields);
+    const { values, reach, operator } = new OperationContext(context, fields);
     const broker = await brokerOf(context);
     const withRedis = await redisIfChosen(context);
     const ofTask = await reach.taskLimits();

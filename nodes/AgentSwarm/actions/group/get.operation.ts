@@ -3,7 +3,7 @@ import { field } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
-import { limitFields, oneByOne, type Operation, Run } from '../../operation';
+import { limitFields, oneByOne, type Operation, OperationContext } from '../../operation';
 import { toolOptions } from '../../reach';
 import { trimForTool } from '../../tools';
 import { readChildren } from './children';
@@ -49,7 +49,7 @@ export const getGroupOperation: Operation = {
   fields: form,
   execute: (context) =>
     oneByOne(context, async () => {
-      const { values, reach } = new Run(context, form);
+      const { values, reach } = new OperationContext(context, form);
       const withRedis = await requireRedis(context);
       const requests = new Set<string>();
       return async (index) => {

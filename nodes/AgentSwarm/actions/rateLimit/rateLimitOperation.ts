@@ -4,7 +4,12 @@ import { FROM_LIST } from '../../../lib/forms/queueFields';
 import { rateLimitField, readRateLimitName } from '../../../lib/forms/rateLimitFields';
 import { redisSettings } from '../../credentials';
 import type { Output } from '../../itemResults';
-import { itemOperation, type Operation, type OperationTexts, type Run } from '../../operation';
+import {
+  itemOperation,
+  type Operation,
+  type OperationTexts,
+  type OperationContext,
+} from '../../operation';
 
 export const existingRateLimit = { ...rateLimitField, ...FROM_LIST };
 
@@ -17,7 +22,7 @@ export function rateLimitOperation<F extends Form>(
     readonly done: string;
     /** Called once per node run. Returns the function that processes each item. */
     prepare(
-      run: Run<F>,
+      run: OperationContext<F>,
       rateLimits: RateLimiter['rateLimits'],
     ): (index: number, rateLimit: string) => Promise<Output>;
   },

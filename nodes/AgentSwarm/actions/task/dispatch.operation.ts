@@ -49,7 +49,7 @@ import {
 import { keepSamples } from '../../../lib/executions/samples';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
-import { type Operation, Run } from '../../operation';
+import { type Operation, OperationContext } from '../../operation';
 import { trimForTool } from '../../tools';
 import { timeToLiveField } from '../payload/fields';
 import {
@@ -261,7 +261,7 @@ export const dispatchOperation: Operation = {
 };
 
 async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> {
-  const run = new Run(context, form);
+  const run = new OperationContext(context, form);
   const { parameters, values, finder } = run;
   const settings = readNodeOptions(parameters, context);
   const behaviour = behaviourOf(context.getNode());

@@ -20,7 +20,7 @@ import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { failedItem } from '../../itemResults';
-import { type Operation, Run } from '../../operation';
+import { type Operation, OperationContext } from '../../operation';
 import { fanOutForm } from './fanOutForm';
 import { mapGroups, planGroups, type PlannedGroup } from './fanOutGroups';
 import { warnOfLoop } from './fields';
@@ -38,7 +38,7 @@ export const fanOutOperation: Operation = {
     'Split the work among other agents who work on the parts at the same time. Call this once, with all parts. It returns the ID of their group and not their results: another run gets these when all parts have ended. Do not wait for them, and finish with a short answer.',
   fields: fanOutForm,
   async execute(context) {
-    const run = new Run(context, fanOutForm);
+    const run = new OperationContext(context, fanOutForm);
     const send = sender(run);
     const failed = (error: unknown, items: readonly number[]) => [
       failedItem(context, error, items),
@@ -100,7 +100,7 @@ async function identityOf(
  * follow-up (join) task goes to a queue.
  */
 function sender(
-  run: Run<typeof fanOutForm>,
+  run: OperationContext<typeof fanOutForm>,
 ): (group: PlannedGroup) => Promise<INodeExecutionData[]> {
   const { context, values } = run;
   // Node versions 1 and 2 store Join Queue under Options.

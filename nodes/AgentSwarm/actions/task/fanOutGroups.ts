@@ -27,7 +27,7 @@ import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { failedItem } from '../../itemResults';
-import type { Run } from '../../operation';
+import type { OperationContext } from '../../operation';
 import { Reach } from '../../reach';
 import { fanOutForm, type fanOutOptions } from './fanOutForm';
 import { childrenOfList, planReader } from './fanOutList';
@@ -92,7 +92,7 @@ interface Batch {
   readonly peers: number[];
 }
 
-type GroupRun = Pick<Run<GroupForm>, 'context' | 'parameters' | 'values' | 'finder'>;
+type GroupRun = Pick<OperationContext<GroupForm>, 'context' | 'parameters' | 'values' | 'finder'>;
 
 /** A group that has been read from its input items, but not sent yet. */
 export type PlannedGroup = Batch & Awaited<ReturnType<ReturnType<typeof groupReader>>>;

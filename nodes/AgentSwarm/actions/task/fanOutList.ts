@@ -17,7 +17,7 @@ import { deliveryOf } from '../../../lib/executions/deliveryFinder';
 import { field } from '../../../lib/forms/fields';
 import type { Read } from '../../../lib/forms/parameters';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
-import type { Run } from '../../operation';
+import type { OperationContext } from '../../operation';
 import { unlessEmpty, withoutDelivery } from './fields';
 import { entriesOf, entriesOfItem, type Notify } from './planEntries';
 import { invalidPlan, tryParse } from './planText';
@@ -67,7 +67,7 @@ export interface ListPermissions {
  * If the item has no LLM response, the function looks for a single array in the item instead.
  */
 export function planReader(
-  { context, parameters }: Pick<Run, 'context' | 'parameters'>,
+  { context, parameters }: Pick<OperationContext, 'context' | 'parameters'>,
   notify: Notify,
 ): Read<unknown> {
   // Let n8n evaluate the field if the user has changed it, or if the node runs as an AI agent's tool. In a tool,

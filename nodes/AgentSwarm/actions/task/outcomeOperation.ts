@@ -15,7 +15,7 @@ import {
   type Operation,
   type OperationTexts,
   passThroughOperation,
-  type Run,
+  type OperationContext,
   type WithOptions,
 } from '../../operation';
 import { taskField } from './fields';
@@ -44,7 +44,10 @@ interface TaskOperation<F extends Form, O extends Form, T> extends OperationText
   /** A phrase that says what the operation's result contains, for the help text of the Include Result option. */
   readonly holds: string;
   /** Called once per node run. Returns a function that reads an item's `value`, which is then passed to `report`. */
-  read(run: Run<WithOptions<F, O>>, withRedis: WithRedis): ReadOfTask<T> | Promise<ReadOfTask<T>>;
+  read(
+    run: OperationContext<WithOptions<F, O>>,
+    withRedis: WithRedis,
+  ): ReadOfTask<T> | Promise<ReadOfTask<T>>;
   report(
     withRedis: WithRedis,
     task: LiveToken,
@@ -66,7 +69,7 @@ export function taskOperation<F extends Form, O extends Form, T>(
     async prepare(run, withRedis) {
       const { context, parameters, finder } = run;
       const given = parameters.text('options.delivery', taskField.delivery.displayName);
-      const own = run as unknown as Run<WithOptions<F, O>>;
+      const own = run as unknown as OperationContext<WithOptions<F, O>>;
       const read = await operation.read(own, withRedis);
       const reports = new Map<string, Promise<IDataObject>>();
       const warn = (message: string) => hintOnce(context, message, 'warning');

@@ -2,7 +2,7 @@ import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
 
 import { type KeyScope, perObject, type SentTask, ValidationError } from '../../../../src/internal';
 import type { Read } from '../../../lib/forms/parameters';
-import { type Ancestor, nearestAncestor } from '../../../lib/n8nInternals/runData/itemLineage';
+import { type AncestorItem, nearestAncestor } from '../../../lib/n8nInternals/runData/itemLineage';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
 import { operationOf } from '../../operationOf';
 
@@ -71,13 +71,15 @@ export function previousTaskReader(
   };
 }
 
-const keysIn = perObject((run: Ancestor['siblings']) => new Set(run.map(({ json }) => json.key)));
+const keysIn = perObject(
+  (run: AncestorItem['siblings']) => new Set(run.map(({ json }) => json.key)),
+);
 
 /**
  * Returns whether the input item refers to a different task than the upstream item it is paired with. This happens if a
  * sub-workflow or database returns another task, or a Code node reorders items without setting `pairedItem`.
  */
-function namesAnotherTask(item: IDataObject, { json, siblings }: Ancestor): boolean {
+function namesAnotherTask(item: IDataObject, { json, siblings }: AncestorItem): boolean {
   if (item.key === undefined || item.key === json.key) return false;
   return 'task_id' in item || 'queue' in item || keysIn(siblings).has(item.key);
 }

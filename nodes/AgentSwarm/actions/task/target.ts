@@ -20,7 +20,7 @@ import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
 import { queueField, vhostField } from '../../../lib/forms/queueFields';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { fromAi } from '../../../lib/forms/toolFields';
-import type { ForItem, Run, WithOptions } from '../../operation';
+import type { ForItem, OperationContext, WithOptions } from '../../operation';
 import { reachOption } from '../../reach';
 import { taskField } from './fields';
 import { previousTaskReader } from './previousTask';
@@ -102,7 +102,7 @@ export type TargetTask = Located & {
  *   test data, so that the test cannot change a real task.
  */
 export function readTarget(
-  { context, values, finder, reach }: Run<TargetField>,
+  { context, values, finder, reach }: OperationContext<TargetField>,
   withRedis: WithRedis,
   access: 'read' | 'change',
 ): ForItem<TargetTask | 'test'> {
@@ -156,7 +156,7 @@ const queueIds = (withRedis: WithRedis) =>
 
 /** Like `readTarget`, but returns a name where Cancel must also reach the tasks that are still in RabbitMQ. */
 export function readCancelTarget(
-  run: Run<TargetField>,
+  run: OperationContext<TargetField>,
   withRedis: WithRedis,
 ): ForItem<TargetTask | CancelQuery | 'test'> {
   const { context, values, reach } = run;

@@ -5,7 +5,7 @@ import type { ExecutionRecord } from '../../n8nInternals/otherExecutions/executi
 import { readExecution } from '../../n8nInternals/otherExecutions/subExecutions';
 import { flowIn, graphOf } from '../../n8nInternals/runData/nodeRuns';
 import { followingPlanIn } from '../meteringPlan';
-import { ALL, changesTo, FINDINGS, type Findings, namesBelow } from './findings';
+import { ALL, changesTo, FINDINGS, type UnmeteredFindings, namesBelow } from './findings';
 import { labelOf, paidNodesOf, unmeteredIn } from './paidRuns';
 import { readUnobserved } from './savedCalls';
 
@@ -19,7 +19,7 @@ export async function readUnmeteredAfterWait(
   record: ExecutionRecord,
   taskKey: string,
 ): Promise<UnmeteredChange | undefined> {
-  const findings = flowIn(record)[FINDINGS] as Findings | undefined;
+  const findings = flowIn(record)[FINDINGS] as UnmeteredFindings | undefined;
   if (!findings) return undefined;
   // Prefer the workflow saved with the execution, because the current workflow may have been edited during the wait.
   const workflow = (await readExecution(execution))?.workflow ?? graphOf(context);

@@ -7,19 +7,19 @@ import { rootsOf } from '../workflowGraph';
 import type { SavedCall } from './paidRuns';
 
 /**
- * The key under which `Findings` is stored in n8n's per-execution flow context. It is set only if the workflow calls a
- * paid AI API or a sub-workflow.
+ * The key under which `UnmeteredFindings` is stored in n8n's per-execution flow context. It is set only if the workflow
+ * calls a paid AI API or a sub-workflow.
  */
 export const FINDINGS = 'agentSwarmUnmetered';
 
-/** Used instead of a task key in `Findings.recorded` when the execution is not processing a batch of tasks. */
+/** Used instead of a task key in `UnmeteredFindings.recorded` when the execution is not processing a batch of tasks. */
 export const ALL = '';
 
 /**
  * Tracks the nodes of an execution that called a paid AI API without their usage being metered. This state is stored as
  * plain data in the execution record, so it survives a Wait node.
  */
-export interface Findings extends Pick<UnmeteredChange, 'workflow' | 'timeZone'> {
+export interface UnmeteredFindings extends Pick<UnmeteredChange, 'workflow' | 'timeZone'> {
   /** For an execution with several tasks: the name of its trigger, and the key of each item's task. */
   readonly batch?: { readonly trigger: string; readonly keys: readonly string[] } | undefined;
   /**
@@ -51,7 +51,7 @@ export interface Calls {
   unread: SavedCall[];
 }
 
-export const callsOf = ({ calls }: Findings, caller: string): Calls =>
+export const callsOf = ({ calls }: UnmeteredFindings, caller: string): Calls =>
   (calls[caller] ??= { runs: 0, names: {}, unread: [] });
 
 export function addNames(calls: Calls, names: readonly string[], run: number): void {
@@ -62,7 +62,11 @@ export function addNames(calls: Calls, names: readonly string[], run: number): v
  * Returns the names of the unmetered nodes in the sub-workflows that the `caller` node ran. Skips any sub-workflow call
  * whose cost was later reported with the Report Usage operation.
  */
-export function namesBelow(findings: Findings, record: ExecutionRecord, caller: string): string[] {
+export function namesBelow(
+  findings: UnmeteredFindings,
+  record: ExecutionRecord,
+  caller: string,
+): string[] {
   const { names, unread } = callsOf(findings, caller);
   const { reported } = coverageIn(record, caller);
   return [
@@ -88,7 +92,7 @@ export interface Found {
  * @returns the changes, with the same keys as `findings.recorded`
  */
 export function changesTo(
-  findings: Findings,
+  findings: UnmeteredFindings,
   { workflow, record }: ObservedExecution,
   found: readonly Found[],
   namesAll: boolean,

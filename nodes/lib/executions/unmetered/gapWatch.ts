@@ -16,7 +16,7 @@ import { pendingNodes } from '../../n8nInternals/runData/nodeRuns';
 import { canFollowExecution } from '../../n8nInternals/runningExecution/execution';
 import { parentContext } from '../../n8nInternals/runningExecution/subNode';
 import { planOf } from '../meteringPlan';
-import { addNames, callsOf, FINDINGS, type Findings } from './findings';
+import { addNames, callsOf, FINDINGS, type UnmeteredFindings } from './findings';
 import { endsTask, isPaid } from './paidNodes';
 import { labelOf, type PaidNodes } from './paidRuns';
 import { isOwn, reachableNodes } from './reachableNodes';
@@ -35,7 +35,7 @@ type Context = IExecuteFunctions | ISupplyDataFunctions;
 
 export interface WatchedExecution extends ObservedExecution {
   readonly nodes: PaidNodes;
-  readonly findings: Findings;
+  readonly findings: UnmeteredFindings;
   readonly trigger: INode | undefined;
 }
 
@@ -85,7 +85,7 @@ export class GapWatch {
     // request.
     this.read(async () => {
       for await (const { flow } of callersOf(parentContext(context))) {
-        this.unobservable.push(...((flow[FINDINGS] as Findings | undefined)?.ahead ?? []));
+        this.unobservable.push(...((flow[FINDINGS] as UnmeteredFindings | undefined)?.ahead ?? []));
       }
     });
   }

@@ -15,7 +15,7 @@ import {
 } from '../../n8nInternals/runData/nodeRuns';
 import { coverageIn } from '../meteredRuns';
 import { METERING_PLAN } from '../meteringPlan';
-import { addNames, callsOf, type Findings } from './findings';
+import { addNames, callsOf, type UnmeteredFindings } from './findings';
 import { callsWorkflow } from './paidNodes';
 import {
   labelOf,
@@ -32,7 +32,7 @@ import { reachableNodes } from './reachableNodes';
  * a Wait node. Their executions are read from n8n's database.
  */
 export async function readUnobserved(
-  findings: Findings,
+  findings: UnmeteredFindings,
   record: ExecutionRecord,
   { callers }: PaidNodes,
 ): Promise<void> {

@@ -43,7 +43,7 @@ import {
   callsOf,
   changesTo,
   FINDINGS,
-  type Findings,
+  type UnmeteredFindings,
   type Found,
   namesBelow,
 } from './findings';
@@ -155,7 +155,7 @@ function startWatch(
         : undefined,
     recorded: {},
     calls: {},
-  } satisfies Findings) as Findings;
+  } satisfies UnmeteredFindings) as UnmeteredFindings;
   const readTasks = async (): Promise<LiveToken[]> => {
     if (!hasTasks) return [];
     const first = mode === 'integrated' ? await firstCallerOf(main) : callerIn('', record);

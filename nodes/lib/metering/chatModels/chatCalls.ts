@@ -1,7 +1,7 @@
 import { type CallPlan, canIntercept, planCall, wasFollowed } from '../../langchain/interceptModel';
 import { readResponse } from '../../langchain/modelResponses';
 import type { LlmResult, StartParams } from '../../langchain/types';
-import type { Failure, LlmRequest, Meter, RequestDescription } from '../llmRequest';
+import type { CaughtFailure, LlmRequest, Meter, RequestDescription } from '../llmRequest';
 import { NodeRequests } from '../nodeRequests';
 import {
   observeCall,
@@ -169,7 +169,7 @@ export class ChatCalls {
   }
 }
 
-const failureOf = (call: Call, error: unknown): Failure => ({
+const failureOf = (call: Call, error: unknown): CaughtFailure => ({
   ...readFailure(error, call.observed.raw),
   response: responseTo(call),
   isRecorded: isRepeated(call, error),

@@ -12,7 +12,7 @@ import {
 import { gateOwnRetries } from '../../langchain/modelRetries';
 import type { BlockingCallback, Message, StartParams } from '../../langchain/types';
 import { reportMissing } from '../../n8nInternals/access/report';
-import type { Endpoint, RequestDescription } from '../llmRequest';
+import type { MeteredEndpoint, RequestDescription } from '../llmRequest';
 import { unenforceable } from '../modelCosts';
 import type { NodeMeter } from '../nodeMeter';
 import { observeResponse } from '../responseHeaders';
@@ -45,7 +45,7 @@ export function meterModel(
   // that its prices also apply behind a proxy.
   const router = nodeTypes.map((type) => providerOfNode(type)?.router).find(Boolean);
   const provider = providerOf(model);
-  const endpoint: Endpoint = {
+  const endpoint: MeteredEndpoint = {
     provider,
     isFree:
       providerNamed(provider)?.isLocal ?? nodeTypes.some((type) => providerOfNode(type)?.isLocal),

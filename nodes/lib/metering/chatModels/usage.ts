@@ -12,7 +12,7 @@ import {
   ResponseUsage,
 } from '../../../../src/internal';
 import type { Generation, LlmResult } from '../../langchain/types';
-import type { Failure } from '../llmRequest';
+import type { CaughtFailure } from '../llmRequest';
 import { charsOf, modelNameIn, tokensOf } from '../measure';
 import type { ObservedCall } from '../responseHeaders';
 
@@ -61,7 +61,7 @@ function estimate(result: LlmResult, request: ModelRequest, charsPerToken: numbe
 export function readFailure(
   thrown: unknown,
   raw: FoldedResponse | undefined,
-): Pick<Failure, 'error' | 'used'> {
+): Pick<CaughtFailure, 'error' | 'used'> {
   const outer = fieldsIn(thrown);
   const { response, completion, error: inner, cause, status, headers } = outer;
   // The SDKs of OpenAI and Anthropic throw a stream's error event instead of passing it on. That error has

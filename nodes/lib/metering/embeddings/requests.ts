@@ -13,9 +13,14 @@ import type {
 } from '../../langchain/embeddingsModels';
 import { baseUrlOf, gatewayOf, limitNameOf } from '../../langchain/modelIdentity';
 import { modelNameIn, tokensOf } from '../measure';
-import type { Endpoint } from '../llmRequest';
+import type { MeteredEndpoint } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
-import { type Attempt, type PlainRequest, type PlainReuse, NodeRequests } from '../nodeRequests';
+import {
+  type RequestAttempt,
+  type PlainRequest,
+  type PlainReuse,
+  NodeRequests,
+} from '../nodeRequests';
 import type { Responder } from '../responders';
 import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
@@ -60,7 +65,7 @@ export const reuseOfEmbeddings = (
 export class EmbeddingsRequests {
   private readonly requests: NodeRequests;
   private readonly model: string;
-  private readonly endpoint: Endpoint;
+  private readonly endpoint: MeteredEndpoint;
 
   /** @param execution any object that is the same for all nodes of the execution */
   constructor(
@@ -127,7 +132,7 @@ export class EmbeddingsRequests {
     request: EmbeddingsRequest,
     estimate: number,
     providerErrors: Set<unknown>,
-  ): Promise<Attempt<unknown>> {
+  ): Promise<RequestAttempt<unknown>> {
     const observed = observeCall(randomUUID());
     try {
       const result = await request.send();

@@ -7,7 +7,7 @@ import {
   providerOfCredential,
 } from '../../../../src/internal';
 import { gatewayFor, limitName } from '../../langchain/modelIdentity';
-import type { Endpoint } from '../llmRequest';
+import type { MeteredEndpoint } from '../llmRequest';
 
 const KEY_HEADERS = [
   'x-api-key',
@@ -19,7 +19,7 @@ const KEY_HEADERS = [
 ];
 
 /** Where a request to a paid API goes, and with which options and credential. */
-export interface Target {
+export interface RequestTarget {
   readonly api: PaidApi;
   readonly url: URL;
   readonly options: Fields;
@@ -32,7 +32,7 @@ export interface Target {
  * Identifies the provider and account of an HTTP request, so that it shares an automatic rate limit with chat models
  * that use the same API key and model.
  */
-export function endpointOf(target: Target): Endpoint {
+export function endpointOf(target: RequestTarget): MeteredEndpoint {
   const provider = target.api.provider ?? nameOfRequest(target.api.baseUrl, target.credentialType);
   const key = keyOf(target);
   const account = azureResourceOf(target) ?? target.api.baseUrl;
@@ -46,7 +46,7 @@ export function endpointOf(target: Target): Endpoint {
   };
 }
 
-function keyOf({ url, options, credential }: Target): string | undefined {
+function keyOf({ url, options, credential }: RequestTarget): string | undefined {
   const headers = headersOf(options);
   const inHeaders = KEY_HEADERS.map((name) => headers[name]);
   const inQuery = [fieldsIn(options.qs).key, url.searchParams.get('key')];
@@ -56,7 +56,7 @@ function keyOf({ url, options, credential }: Target): string | undefined {
 }
 
 /** Returns the Azure resource in the same format that Azure OpenAI Chat Model uses for its rate limit names. */
-function azureResourceOf({ api, url, credential }: Target): string | undefined {
+function azureResourceOf({ api, url, credential }: RequestTarget): string | undefined {
   if (!api.baseUrl.includes('/openai/deployments/')) return undefined;
   const named = [credential.endpoint, credential.resourceName].filter(Boolean).join(' ');
   return named || url.hostname.replace(/\.openai\.azure\.com$/, '');

@@ -19,7 +19,7 @@ import {
 import type { ExecutionMeter } from '../executionMeter';
 import type { Outcome } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
-import { type Attempt, NodeRequests } from '../nodeRequests';
+import { type RequestAttempt, NodeRequests } from '../nodeRequests';
 import type { MeteredContext } from '../tasksOfCall';
 import { attempt, type HttpAttempt, isWithinAttempt, outcomeOf } from './attempt';
 import { endpointOf } from './endpoint';
@@ -156,7 +156,7 @@ export class HttpRun {
       const sent = readApiRequest(target, meter.source.settings, sender);
       const isMedia = sent.request.mayBeUnpriced === true;
       const mayBuffer = () => !isMedia || this.mediaBytes < MAX_MEDIA_BYTES;
-      const send = async (signal: AbortSignal): Promise<Attempt<unknown>> => {
+      const send = async (signal: AbortSignal): Promise<RequestAttempt<unknown>> => {
         last?.discard?.();
         const made = (last = await attempt(sent, () => call.send(), signal, mayBuffer));
         if (isMedia) this.mediaBytes += made.bufferedBytes ?? 0;
@@ -201,7 +201,7 @@ export class HttpRun {
   private finalOutcome(
     sent: ApiRequest,
     { outcome, body }: HttpAttempt,
-  ): Attempt<unknown>['outcome'] {
+  ): RequestAttempt<unknown>['outcome'] {
     const { id, status } = fieldsIn(body);
     const isUnfinished = sent.body.background === true && UNFINISHED.includes(status);
     if (!isUnfinished) return outcome;

@@ -2,7 +2,7 @@ import type { INode } from 'n8n-workflow';
 
 import { type Fields, fieldsIn } from '../../../../src/internal';
 import { wantsFullResponse } from '../../n8nInternals/runningExecution/requestHelpers';
-import type { Target } from './endpoint';
+import type { RequestTarget } from './endpoint';
 
 /*
  * The response cache holds only the JSON body of a response, because headers may contain cookies and values that go out
@@ -20,7 +20,7 @@ const BODY_FORMATS: readonly unknown[] = ['autodetect', 'json', 'text'];
  */
 export function exposesMoreThanContent(
   node: INode,
-  { url, options }: Target,
+  { url, options }: RequestTarget,
   body: Fields,
 ): boolean {
   const isStored = Boolean(body.store ?? STORING_APIS.test(url.pathname));

@@ -21,11 +21,11 @@ import {
 } from '../../n8nInternals/runningExecution/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
 import type { PlainReuse } from '../nodeRequests';
-import type { Target } from './endpoint';
+import type { RequestTarget } from './endpoint';
 import { exposesMoreThanContent } from './nodeOutputs';
 
 /** An HTTP request to a paid API, before it is sent. */
-export interface ApiRequest extends Target {
+export interface ApiRequest extends RequestTarget {
   /** The parsed request body. Empty if it cannot be read, for example because it is a stream. */
   readonly body: Fields;
   readonly request: ModelRequest;
@@ -42,7 +42,7 @@ interface Sender {
 const MEDIA_MODELS = /-(?:image|tts)\b/;
 
 export function readApiRequest(
-  target: Target,
+  target: RequestTarget,
   estimating: Estimating,
   { node, credential }: Sender = {},
 ): ApiRequest {

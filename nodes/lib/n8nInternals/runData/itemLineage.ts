@@ -11,7 +11,7 @@ import { nodesOfWorkflow } from '../runningExecution/workflowNodes';
 import { recordOf } from './nodeRuns';
 
 /** The source of an input item: an item that an upstream node emitted. */
-export interface Ancestor {
+export interface AncestorItem {
   readonly node: INode;
   readonly json: IDataObject;
   /** All items that the node emitted on the same output in the same run. */
@@ -22,7 +22,7 @@ export interface Ancestor {
   readonly ran?: { readonly from: number; readonly to: number } | undefined;
 }
 
-type Found = Ancestor | 'several' | undefined;
+type Found = AncestorItem | 'several' | undefined;
 type Position = readonly [source: ISourceData | null | undefined, index: number];
 
 /**

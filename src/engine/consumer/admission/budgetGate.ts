@@ -14,7 +14,7 @@ import { wordingOfHolds } from '../../queues/holdWording';
 import { ownerOf } from '../../tasks/cancel/rule';
 import { HeldTasks, type HeldTasksOptions } from '../../tasks/lifecycle/heldTasks';
 import type { Requeue } from './exits';
-import { PASS, type Verdict } from './gate';
+import { PASS, type GateVerdict } from './gate';
 import { RENEWAL } from './holdTimes';
 import type { Limit, PermitReply, PermitRequest } from './limit';
 import type { Demand } from './scheduler/entry';
@@ -137,7 +137,7 @@ export class BudgetGate implements Limit {
   }
 
   /** The gate for a leased task, which may have arrived before its hold began. It returns to wait in line. */
-  confirm(ticket: Ticket): Verdict<Requeue> {
+  confirm(ticket: Ticket): GateVerdict<Requeue> {
     const [scope] = this.scopesOf(ticket.task);
     if (scope === undefined || this.trials.has(ticket)) return PASS;
     ticket.backlogKey = heldBacklogOf(ticket.task, scope);

@@ -13,7 +13,7 @@ import type { CancelCheck } from '../../tasks/cancel/cancelCheck';
 import type { TaskLeases } from '../../tasks/lifecycle/leases';
 import type { SetAside } from '../../tasks/lifecycle/setAside';
 import type { Requeue, Spill } from './exits';
-import { PASS, type Verdict } from './gate';
+import { PASS, type GateVerdict } from './gate';
 import { holdUntil, REQUEUE } from './holdTimes';
 import type { Limit } from './limit';
 import type { Demand } from './scheduler/entry';
@@ -211,7 +211,7 @@ export class Driver implements Backlog {
   }
 
   /** The gate at which a leased task waits for a concurrency slot. Prefetch is no limit while the trigger reads ahead. */
-  takeSlot(ticket: Ticket): Verdict<Requeue> | Promise<Verdict<Requeue>> {
+  takeSlot(ticket: Ticket): GateVerdict<Requeue> | Promise<GateVerdict<Requeue>> {
     if (ticket.hasSlot) return PASS;
     return this.decide(ticket, 'wants_slot').then((one) => (one.kind === 'requeue' ? one : PASS));
   }

@@ -8,12 +8,12 @@ import type { Permit, Ticket } from './ticket';
  *
  * @throws ClosedError when `ticket.signal` aborts. A gate that throws this error leaves no resources to release.
  */
-export type Gate<R extends Refusal, Context = void> = (
+export type Gate<R extends GateRefusal, Context = void> = (
   ticket: Ticket,
   context: Context,
-) => Verdict<R> | Promise<Verdict<R>>;
+) => GateVerdict<R> | Promise<GateVerdict<R>>;
 
-export type Verdict<R extends Refusal = Refusal> = Pass | R;
+export type GateVerdict<R extends GateRefusal = GateRefusal> = Pass | R;
 
 export interface Pass {
   readonly kind: 'pass';
@@ -28,7 +28,7 @@ export type Reject =
   | { readonly kind: 'canceled' }
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };
 
-export type Refusal = Requeue | Reject;
+export type GateRefusal = Requeue | Reject;
 
 export const PASS: Pass = { kind: 'pass' };
 
@@ -38,7 +38,7 @@ export const PASS: Pass = { kind: 'pass' };
  *
  * @returns the first refusal, or undefined if every check passed
  */
-export async function passGates<R extends Refusal, Context>(
+export async function passGates<R extends GateRefusal, Context>(
   gates: readonly Gate<R, Context>[],
   ticket: Ticket,
   context: Context,

@@ -17,7 +17,7 @@ import { failsAlone } from '../../tasks/lifecycle/failsAlone';
 import { releaseAfterOutage } from '../../tasks/lifecycle/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue } from './exits';
-import type { Verdict } from './gate';
+import type { GateVerdict } from './gate';
 import { holdUntil, RENEWAL } from './holdTimes';
 import type { Permit, Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../../base/failures/classify';
@@ -81,7 +81,7 @@ export class OutageGate {
     };
   }
 
-  async enter(ticket: Ticket): Promise<Verdict<Requeue>> {
+  async enter(ticket: Ticket): Promise<GateVerdict<Requeue>> {
     const { task, signal } = ticket;
     const name = `${task.key} ${task.fingerprint}`;
     if ((ticket.arrival.isRetry || task.replays) && !this.breaker.knows(name))

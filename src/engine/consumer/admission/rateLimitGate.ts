@@ -12,7 +12,7 @@ import {
 } from '../../../llm/rateLimiter/waitForCapacity';
 import { reservationIdOf } from '../../../llm/rateLimiter/reservation';
 import type { Requeue } from './exits';
-import { PASS, type Reject, type Verdict } from './gate';
+import { PASS, type Reject, type GateVerdict } from './gate';
 import { type HoldSettings, holdUntil, MAX_RATE_LIMIT_DELAY_MS, REQUEUE } from './holdTimes';
 import type { Permit, StartedRun, Ticket } from './ticket';
 
@@ -34,7 +34,7 @@ export interface RateLimitGateOptions {
   waits(key: string, why: string): void;
 }
 
-type RateLimitVerdict = Verdict<Requeue | Reject>;
+type RateLimitVerdict = GateVerdict<Requeue | Reject>;
 
 /** How long the rate limit will admit no tasks (0 if it admits them), and the reason. */
 interface Blockage {

@@ -53,7 +53,7 @@ export interface SessionContext extends Pick<
   readonly conversations: ConversationCollector | undefined;
 }
 
-export interface Source {
+export interface TaskSource {
   /**
    * Resolves when the scheduler or Redis knows of every task that RabbitMQ had returned to the task queue. No task from
    * a lane queue may start before then, because it could overtake them.
@@ -61,7 +61,7 @@ export interface Source {
   readonly caughtUp: Promise<void>;
 }
 
-interface Opened extends Source {
+interface Opened extends TaskSource {
   readonly consumerChannel: ConsumerChannel;
   readonly channel: SessionChannel;
   /** Resolves when the deliveries so far have been passed to `onDelivery`. */
@@ -81,7 +81,7 @@ export async function openQueue(
   open: Open,
   ctx: SessionContext,
   signal: AbortSignal,
-): Promise<Source> {
+): Promise<TaskSource> {
   const { settings, autoPrefetch, deliveries, conversations } = ctx;
   const { prefetch } = autoPrefetch;
   const headroom = conversations ? CONVERSATION_HEADROOM : 0;
@@ -121,7 +121,7 @@ export async function openTaskLane(
   open: Open,
   ctx: SessionContext,
   signal: AbortSignal,
-): Promise<Source> {
+): Promise<TaskSource> {
   const { settings, autoPrefetch, driver, deliveries, setAside, jobs } = ctx;
   const { prefetch } = autoPrefetch;
   const lane = laneOf(settings.topology.queue, 0);
@@ -160,7 +160,7 @@ async function emptyQueue(
   open: Open,
   { settings, conversations, setAside }: SessionContext,
   move: (delivery: Delivery, channel: SessionChannel) => Promise<unknown>,
-): Promise<Source> {
+): Promise<TaskSource> {
   const onDelivery: OnDelivery = (delivery, channel) => {
     if (!conversations) return void move(delivery, channel);
     void conversations.receive(delivery, channel, (task) => move(task, channel));
@@ -181,7 +181,7 @@ export async function openFairQueues(
   ctx: SessionContext,
   router: TenantRouter,
   signal: AbortSignal,
-): Promise<Source> {
+): Promise<TaskSource> {
   const { settings, autoPrefetch, driver, deliveries, setAside, jobs } = ctx;
   const { queue } = settings.topology;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);

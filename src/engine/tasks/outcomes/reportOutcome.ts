@@ -48,7 +48,7 @@ export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> &
     readonly isFinal?: boolean;
   };
 
-export interface ReportResult {
+export interface OutcomeReceipt {
   /** Whether this call recorded the outcome. */
   readonly recorded: boolean;
   /** If the outcome was not recorded, what prevented it: an outcome that was reported earlier, or the task's state. */
@@ -77,7 +77,7 @@ export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
   { checksMemory, omitsResult, isNotJson, isFinal, ...outcome }: NodeOutcome,
-): Promise<ReportResult> {
+): Promise<OutcomeReceipt> {
   const { key } = token;
   const prepared =
     outcome.kind === 'complete'
@@ -171,7 +171,7 @@ export function reportOutcomeWithRetry(
   token: LiveToken,
   outcome: NodeOutcome,
   signal?: AbortSignal,
-): Promise<ReportResult> {
+): Promise<OutcomeReceipt> {
   const operation = () => withRedis((redis) => reportOutcome(redis, token, outcome));
   return retryWhileUnavailable(operation, { limitMs: REPORT_WAIT_MS, signal });
 }

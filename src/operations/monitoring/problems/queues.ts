@@ -14,7 +14,7 @@ import { SHORTAGE_REMEDIES } from '../../../engine/queues/overflowQueues';
 import { howToMove, listDeadLettersCommand } from '../../../engine/queues/queues';
 import { describeStartFailure } from '../../../engine/queues/startFailures';
 import { adviceFor, replayAdvice } from '../advice';
-import { type Counts, type QueueSnapshot, waitingIn } from '../snapshot';
+import { type LifetimeCounts, type QueueSnapshot, waitingIn } from '../snapshot';
 import {
   compare,
   ifRecorded,
@@ -462,7 +462,7 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, previous }: RuleCont
     return { ...common, condition: 'unknown' };
   }
   // Any change in the queue's task counters means progress: a task was received or has ended. Ignore callback counters.
-  const ofTasks = (all: Counts) =>
+  const ofTasks = (all: LifetimeCounts) =>
     JSON.stringify(Object.entries(all).filter(([name]) => !name.startsWith('callbacks_')));
   const hasProgress = ofTasks(counts) !== ofTasks(before.counts);
   if (hasProgress) return { ...common, condition: 'ok' };

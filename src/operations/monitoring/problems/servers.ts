@@ -2,7 +2,7 @@ import { sentence } from '../../../base/core/format';
 import { describeStartFailure } from '../../../engine/queues/startFailures';
 import { MAX_SHARE } from '../../../base/redis/memory';
 import { adviceOf } from '../../../base/domain/advice';
-import { type Snapshot, type Source, usesQueues } from '../snapshot';
+import { type Snapshot, type SourceStatus, usesQueues } from '../snapshot';
 import { ifRecorded, isSelected, type ProblemKind } from './kind';
 
 /** The problems of Redis, RabbitMQ and n8n. */
@@ -106,7 +106,7 @@ function unavailable(name: 'redis' | 'rabbitmq', label: string) {
   } satisfies ProblemKind;
 }
 
-function remedyFor(snapshot: Snapshot, source: Source): string {
+function remedyFor(snapshot: Snapshot, source: SourceStatus): string {
   const check = 'Check that the server is running and reachable.';
   if (!source.ok && source.isMissing)
     return "Queued tasks and dead letters are not monitored. Set RABBITMQ_URL for the dashboard and the CLI, and RabbitMQ Hosts in the monitor's credential. If you have given up queues, switch to a new Redis Key Prefix, under which costs start again at $0.";

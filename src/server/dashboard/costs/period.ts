@@ -7,7 +7,7 @@ import {
 } from '../../../llm/costReports/dateRange';
 import { readTimeZones } from '../../../llm/costReports/today';
 import { addDays, dayIn, monthOf } from '../../../llm/spending/periods';
-import { type Fields, oneOf } from '../forms';
+import { type FormFields, oneOf } from '../forms';
 import type { Params } from '../ui/links';
 
 /** The period that the URL selects: `day`, `month`, the last `days`, or else the current month. */
@@ -33,7 +33,7 @@ export const monthTitle = formatter({ month: 'long', year: 'numeric' });
 const dateTitle = formatter({ dateStyle: 'medium' });
 
 /** @throws ValidationError for an invalid date */
-export async function readPeriod(redis: RedisClient, fields: Fields): Promise<Period> {
+export async function readPeriod(redis: RedisClient, fields: FormFields): Promise<Period> {
   const timeZones = await readTimeZones(redis);
   const today = dayIn(timeZones[0]);
   const chosen = choose(fields, today);
@@ -48,7 +48,7 @@ export async function readPeriod(redis: RedisClient, fields: Fields): Promise<Pe
 }
 
 function choose(
-  fields: Fields,
+  fields: FormFields,
   today: string,
 ): Pick<Period, 'kind' | 'title' | 'params' | 'query'> {
   if (fields.day && !fields.month) {

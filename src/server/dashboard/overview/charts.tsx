@@ -3,7 +3,7 @@ import type { Child, FC } from 'hono/jsx';
 import { compact, counted, figure, sum } from '../../../base/core/format';
 import { currentTime, MINUTE_MS } from '../../../base/core/time';
 import type { QueueMinutes } from '../../../operations/monitoring/minutes';
-import { type Fields, oneOf } from '../forms';
+import { type FormFields, oneOf } from '../forms';
 import { REFRESH_MS } from '../frame';
 import { Card } from '../ui/cards';
 import { Area, type AxisLabel, Columns, Legend, Plot, scaleFor } from '../ui/charts';
@@ -20,7 +20,8 @@ const HOURS = ['1', '6', '24'] as const;
 const POINTS = 60;
 const HEIGHT = 144;
 
-export const hoursOf = ({ hours = '1' }: Fields): number => Number(oneOf('hours', hours, HOURS));
+export const hoursOf = ({ hours = '1' }: FormFields): number =>
+  Number(oneOf('hours', hours, HOURS));
 
 /** Returns the refresh interval in ms. Longer periods read more data, so they refresh less often. */
 export const refreshFor = (hours: number): number => (hours === 1 ? REFRESH_MS.fast : 30_000);

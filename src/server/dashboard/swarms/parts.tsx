@@ -5,7 +5,7 @@ import type { TaskName } from '../../../base/domain/task';
 import { parseQueueId } from '../../../base/redis/keys';
 import type { SwarmChild } from '../../../operations/swarmTree/children';
 import {
-  type Progress,
+  type SwarmProgress,
   SWARM_TASK_STATES,
   type SwarmTaskState,
 } from '../../../operations/swarmTree/states';
@@ -59,7 +59,7 @@ export function childLink(
 export const ofTotal = ({ progress, tree }: Swarm): string =>
   `of ${tree.isPartial ? 'at least ' : ''}${counted(progress.total, 'task')}`;
 
-export const ProgressMeter: FC<{ progress: Progress }> = ({ progress }) => (
+export const ProgressMeter: FC<{ progress: SwarmProgress }> = ({ progress }) => (
   <Meter
     total={progress.total}
     parts={SWARM_TASK_STATES.filter((state) => state !== 'queued' && state !== 'unfinished').map(

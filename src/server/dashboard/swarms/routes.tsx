@@ -5,10 +5,10 @@ import { currentTime } from '../../../base/core/time';
 import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
 import { cancelSwarmAs } from '../../../operations/actions/swarms';
 import { listSwarms } from '../../../operations/swarmTree/lookup';
-import { readOutline, type Selection } from '../../../operations/swarmTree/outline';
+import { readOutline, type OutlineSelection } from '../../../operations/swarmTree/outline';
 import { readSwarm, type Swarm } from '../../../operations/swarmTree/swarm';
 import type { App, Dashboard, Env } from '../dashboard';
-import { type Fields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
+import { type FormFields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
 import { Empty } from '../ui/cards';
 import { listScreen } from './list';
 import { swarmLink } from './parts';
@@ -18,7 +18,7 @@ import { cancelScreen, swarmScreen } from './swarm';
 
 const SWARMS_PER_PAGE = 25;
 
-const selectionOf = ({ show, fold = '', page, focus }: Fields): Selection => ({
+const selectionOf = ({ show, fold = '', page, focus }: FormFields): OutlineSelection => ({
   filter: oneOf('show', show || 'all', ['all', 'unfinished', 'problems']),
   folded: fold.split(' ').filter(Boolean),
   page: page ? positiveInteger('page', page) : undefined,

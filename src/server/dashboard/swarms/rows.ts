@@ -9,7 +9,7 @@ import { stateOfJoin, type Swarm } from '../../../operations/swarmTree/swarm';
 import { usageOfChild, usageOfGroup } from '../../../operations/swarmTree/usage';
 import type { Look } from '../ui/state';
 import { childLink, SWARM_LOOKS, TASK_LOOKS, taskFields, taskLink } from './parts';
-import { type Period, type Span, spansOf } from './spans';
+import { type TimeInterval, type Span, spansOf } from './spans';
 
 /** The content of one row in the swarm's waterfall chart. */
 export interface RowContent {
@@ -37,7 +37,7 @@ export function contentOf(row: OutlineRow, context: RowContext): RowContent {
   return { root: ofRoot, group: ofGroup, child: ofChild, sequel: ofSequel }[row.kind](row, context);
 }
 
-const waitFor = ({ openedAt, closedAt }: SwarmGroup, now: number): Period => ({
+const waitFor = ({ openedAt, closedAt }: SwarmGroup, now: number): TimeInterval => ({
   from: openedAt,
   to: closedAt ?? now,
 });

@@ -1,7 +1,7 @@
 import type { AttemptOutcome, TaskAttempt } from '../../../engine/tasks/lookup/attempts';
 
 /** A time interval, with both ends as Unix time in ms. */
-export interface Period {
+export interface TimeInterval {
   readonly from: number;
   readonly to: number;
 }
@@ -19,7 +19,7 @@ export const SPAN_LABELS = {
 
 export type SpanKind = keyof typeof SPAN_LABELS;
 
-export interface Span extends Period {
+export interface Span extends TimeInterval {
   readonly kind: SpanKind;
 }
 
@@ -31,7 +31,7 @@ interface Surroundings {
   /** When the next retry is due. Set only while the task is retrying. */
   readonly retryAt?: number | undefined;
   /** The periods in which the task's execution waited for subtasks, oldest first. */
-  readonly waits?: readonly Period[];
+  readonly waits?: readonly TimeInterval[];
 }
 
 /**
@@ -65,8 +65,8 @@ export function spansOf(
 
 function splitByWaits(
   { outcome, suspendedAt }: TaskAttempt,
-  { from, to }: Period,
-  waits: readonly Period[],
+  { from, to }: TimeInterval,
+  waits: readonly TimeInterval[],
 ): Span[] {
   const own = waits.filter((wait) => wait.from <= to && wait.to > from);
   // The time of resuming from a Wait node is not recorded, so draw the wait up to the end of the attempt.

@@ -5,7 +5,7 @@ import { shortId } from '../../../base/domain/taskTitle';
 import { DOLLAR } from '../../../base/domain/usage';
 import { formatCost, formatDollars, formatNames } from '../../../llm/costReports/format';
 import { swarmName } from '../../../operations/swarmTree/names';
-import type { Outline, Selection } from '../../../operations/swarmTree/outline';
+import type { Outline, OutlineSelection } from '../../../operations/swarmTree/outline';
 import {
   isFinished,
   isProblem,
@@ -29,7 +29,7 @@ import { Waterfall } from './waterfall';
 interface SwarmScreenData extends ProblemSources {
   readonly context: RowContext;
   readonly outline: Outline;
-  readonly selection: Selection;
+  readonly selection: OutlineSelection;
   readonly mayAct: boolean;
 }
 

@@ -2,7 +2,7 @@ import type { FC } from 'hono/jsx';
 
 import { duration, percent } from '../../../base/core/format';
 import { DAY_MS, HOUR_MS } from '../../../base/core/time';
-import { type Period, type Span, SPAN_LABELS, type SpanKind } from './spans';
+import { type TimeInterval, type Span, SPAN_LABELS, type SpanKind } from './spans';
 
 export interface TimeAxis {
   readonly ticks: readonly number[];
@@ -27,7 +27,7 @@ const MAX_STEPS = 6;
  *
  * @param filled the fraction of the width that the period occupies, leaving the rest for notes and scheduled retries
  */
-export function timeAxis({ from, to }: Period, filled = 1): TimeAxis {
+export function timeAxis({ from, to }: TimeInterval, filled = 1): TimeAxis {
   const length = Math.max(to - from, 100);
   const step =
     STEPS_MS.find((ms) => length <= ms * MAX_STEPS) ??

@@ -4,7 +4,7 @@ import { duration, figure } from '../../../base/core/format';
 import { shorten } from '../../../base/core/text';
 import type { UsageReport } from '../../../base/domain/usage';
 import { formatCost, formatDollars } from '../../../llm/costReports/format';
-import type { Outline, OutlineRow, Selection } from '../../../operations/swarmTree/outline';
+import type { Outline, OutlineRow, OutlineSelection } from '../../../operations/swarmTree/outline';
 import { progressOf } from '../../../operations/swarmTree/states';
 import { Card, Empty } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';
@@ -40,7 +40,7 @@ const FILTER_TITLES = { all: 'All tasks', unfinished: 'Unfinished', problems: 'P
  * Flattens the swarm tree into table rows. Each task is followed by its subtasks, and then by the tasks that continued
  * its work, for example after the Hand Off operation.
  */
-function linesOf({ rows }: Outline, { folded }: Selection, context: RowContext): Line[] {
+function linesOf({ rows }: Outline, { folded }: OutlineSelection, context: RowContext): Line[] {
   const below = (parent: OutlineRow | undefined) => rows.filter((row) => row.parent === parent);
   const visit = (row: OutlineRow, twigs: readonly string[]): Line[] => {
     const stem = twigs.map((twig) => (twig === 'tee' || twig === 'pipe' ? 'pipe' : ''));
@@ -62,11 +62,11 @@ function linesOf({ rows }: Outline, { folded }: Selection, context: RowContext):
   return below(undefined).flatMap((row) => visit(row, []));
 }
 
-export const Waterfall: FC<{ context: RowContext; outline: Outline; selection: Selection }> = ({
-  context,
-  outline,
-  selection,
-}) => {
+export const Waterfall: FC<{
+  context: RowContext;
+  outline: Outline;
+  selection: OutlineSelection;
+}> = ({ context, outline, selection }) => {
   const { swarm, now } = context;
   const { filter, folded, focus } = selection;
   const { page, pages } = outline;

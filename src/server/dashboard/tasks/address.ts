@@ -1,5 +1,5 @@
 import type { KeyScope, TaskQuery } from '../../../base/domain/task';
-import type { Fields } from '../forms';
+import type { FormFields } from '../forms';
 import type { Params } from '../ui/links';
 
 /*
@@ -16,7 +16,7 @@ export function taskParams(queue: string, { key, scope = {} }: Omit<TaskQuery, '
  * Reads a key's scope from the URL parameters. The scope says whether the key identifies a task, a message or a chat.
  * URLs and forms omit empty values, so a missing tenant or client is read as an empty string.
  */
-export function scopeOf({ type, tenant = '', client = '', message }: Fields): KeyScope {
+export function scopeOf({ type, tenant = '', client = '', message }: FormFields): KeyScope {
   if (type === 'chat') return { match: type, tenant, client };
   return type === 'key' || type === 'delivery' ? { match: type, message } : {};
 }

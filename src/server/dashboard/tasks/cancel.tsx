@@ -18,7 +18,7 @@ import {
   type WithStop,
 } from '../../../operations/actions/cancel';
 import type { App, Dashboard } from '../dashboard';
-import { backOf, type Fields, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
+import { backOf, type FormFields, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import type { Notice } from '../frame';
 import { Hidden, LinkButton } from '../ui/controls';
 import { Icon } from '../ui/icons';
@@ -56,7 +56,8 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
   </details>
 );
 
-export const stopIn = (form: Fields): Stop => (form.stop === undefined ? NO_STOP : END_EXECUTIONS);
+export const stopIn = (form: FormFields): Stop =>
+  form.stop === undefined ? NO_STOP : END_EXECUTIONS;
 
 export function cancelNotice({
   state,

@@ -23,7 +23,7 @@ import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
 import { readTooLate, subtasksAmong } from '../deadLetters/tooLate';
-import type { Fields } from '../forms';
+import type { FormFields } from '../forms';
 import { readTaskSwarm, type TaskSwarm } from '../swarms/card';
 import { scopeOf } from './address';
 
@@ -53,7 +53,7 @@ export interface TaskDetails extends TaskAttempts {
 
 export async function readTaskDetails(
   dashboard: Dashboard,
-  fields: Fields,
+  fields: FormFields,
   mayReadInput: boolean,
 ): Promise<TaskDetails> {
   const { key = '', id } = fields;

@@ -13,7 +13,7 @@ import { LISTED_STATES, type ListedState, MAX_LISTED } from '../../../engine/tas
 import { adviceFor } from '../../../operations/monitoring/advice';
 import { swarmNames } from '../../../operations/swarmTree/lookup';
 import type { Dashboard } from '../dashboard';
-import { type Fields, offsetOf, oneOf } from '../forms';
+import { type FormFields, offsetOf, oneOf } from '../forms';
 import { REFRESH_MS, type Screen } from '../frame';
 import { deadLetterTotal, totalOf } from '../taskCounts';
 import { idsOf, type ListParams, listParamsOf, queuesFor } from '../taskFilter';
@@ -44,7 +44,7 @@ const MAX_LIVE_FILTERED = 2000;
 /** Picks the tab to open by default: the first state with a task that matches the filters. */
 export async function defaultState(
   dashboard: Dashboard,
-  query: Fields,
+  query: FormFields,
   mayReadInput: boolean,
 ): Promise<ListedState> {
   const params = listParamsOf(query);
@@ -60,7 +60,7 @@ export async function defaultState(
 
 export async function listScreen(
   dashboard: Dashboard,
-  query: Fields,
+  query: FormFields,
   mayReadInput: boolean,
 ): Promise<Screen> {
   const { watcher, withRedis } = dashboard;

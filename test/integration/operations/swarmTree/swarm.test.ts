@@ -14,7 +14,7 @@ import {
   listSwarms,
   swarmNames,
 } from '../../../../src/operations/swarmTree/lookup';
-import { readOutline, type Selection } from '../../../../src/operations/swarmTree/outline';
+import { readOutline, type OutlineSelection } from '../../../../src/operations/swarmTree/outline';
 import { readSwarm, type Swarm } from '../../../../src/operations/swarmTree/swarm';
 import { readLedger } from '../../../../src/operations/swarmTree/tree';
 import { getTask } from '../../../../src';
@@ -35,7 +35,7 @@ import { inScope, RETRIED_LATER, startScriptedSwarm } from './scriptedSwarm';
 const world = useServers();
 
 /** Reads a swarm and formats its rows as "name, state, cost", with one leading dot per nesting level. */
-const view = (id: string, selection: Partial<Selection> = {}, withInput = false) =>
+const view = (id: string, selection: Partial<OutlineSelection> = {}, withInput = false) =>
   inScope(world, async (scope) => {
     const swarm = (await readSwarm(scope, id)) as Swarm;
     const outline = await readOutline(swarm, { filter: 'all', folded: [], ...selection });

@@ -12,7 +12,7 @@ import {
   reportExecutionEnd,
   reportOutcome,
   type NodeOutcome,
-  type ReportResult,
+  type OutcomeReceipt,
 } from '../../../../../src/engine/tasks/outcomes/reportOutcome';
 import { withRedis, type WithRedis } from '../../../../../src/base/redis/client';
 import { queueIdOfQueue } from '../../../../../src/engine/queues/queues';
@@ -52,7 +52,7 @@ function tokenOf(host: TestHost, run = 0): LiveToken {
   return token;
 }
 
-const report = (host: TestHost, outcome: NodeOutcome, run = 0): Promise<ReportResult> =>
+const report = (host: TestHost, outcome: NodeOutcome, run = 0): Promise<OutcomeReceipt> =>
   inRedis((redis) => reportOutcome(redis, tokenOf(host, run), outcome));
 /** Reports the end of the first run's execution to Redis, as an n8n worker does. */
 const endExecution = (host: TestHost, end: RunEnd) =>

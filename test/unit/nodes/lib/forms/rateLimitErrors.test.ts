@@ -1,31 +1,37 @@
 import { NodeOperationError } from 'n8n-workflow';
 
 import { readRunError } from '../../../../../nodes/lib/executions/runError';
-import { refusalError, type Refusal } from '../../../../../nodes/lib/forms/rateLimitErrors';
+import { refusalError, type RefusedCall } from '../../../../../nodes/lib/forms/rateLimitErrors';
 import { classifyError, rateLimitSchema } from '../../../../../src';
 import { NON_RETRYABLE_STATUSES } from '../../../../../src/base/domain/settings';
 import { node } from '../../../../support/engine/rateLimitCallback';
 
 const limits = rateLimitSchema.parse({ minute: { requests: 60 }, tenantShare: 0.25 });
-const wait = (constraint: 'requests_minute' | 'tenant_share' | 'line' | 'adaptive'): Refusal => ({
+const wait = (
+  constraint: 'requests_minute' | 'tenant_share' | 'line' | 'adaptive',
+): RefusedCall => ({
   kind: 'timed_out',
   last: { kind: 'wait', constraint, ms: 11_200, askAgainMs: 50 },
   waitedMs: 60_000,
 });
-const BLOCKED: Refusal = { kind: 'timed_out', last: { kind: 'blocked', ms: 95_000 }, waitedMs: 3 };
-const PAUSED: Refusal = { kind: 'timed_out', last: { kind: 'paused' }, waitedMs: 0 };
-const OVERSIZED: Refusal = {
+const BLOCKED: RefusedCall = {
+  kind: 'timed_out',
+  last: { kind: 'blocked', ms: 95_000 },
+  waitedMs: 3,
+};
+const PAUSED: RefusedCall = { kind: 'timed_out', last: { kind: 'paused' }, waitedMs: 0 };
+const OVERSIZED: RefusedCall = {
   kind: 'oversized',
   constraint: 'total_minute',
   limit: 1000,
   asked: 1400,
 };
-const errorOf = (refusal: Refusal) => refusalError(node, 'b', refusal, limits, true);
+const errorOf = (refusal: RefusedCall) => refusalError(node, 'b', refusal, limits, true);
 
 const FULL = 'Rate limit "b" could not admit this request within 60 s';
 const AGAIN = '(HTTP 429, try again in 12 s)';
 
-test.each<[message: string, refusal: Refusal]>([
+test.each<[message: string, refusal: RefusedCall]>([
   [`${FULL}: Requests per Minute is 60 ${AGAIN}`, wait('requests_minute')],
   [`${FULL}: Max Share per Tenant (Percent) is 25 ${AGAIN}`, wait('tenant_share')],
   [`${FULL}: earlier requests are still waiting ${AGAIN}`, wait('line')],
@@ -63,7 +69,7 @@ test.each<[string, (error: NodeOperationError) => unknown]>([
   ['serialised with another description', ({ message }) => ({ message, description: 'Original' })],
   ['as the message from an error output', ({ message }) => message],
 ])('the trigger recognises a rate limit error that arrives %s', (_form, carried) => {
-  const classOf = (refusal: Refusal) =>
+  const classOf = (refusal: RefusedCall) =>
     classifyError(readRunError(carried(errorOf(refusal))), NON_RETRYABLE_STATUSES);
   expect(readRunError(carried(errorOf(BLOCKED)))).toMatchObject({
     httpStatus: 429,

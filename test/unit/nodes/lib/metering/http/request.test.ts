@@ -3,7 +3,7 @@ import { constants } from 'node:buffer';
 import type { INode } from 'n8n-workflow';
 
 import { limitName } from '../../../../../../nodes/lib/langchain/modelIdentity';
-import { endpointOf, type Target } from '../../../../../../nodes/lib/metering/http/endpoint';
+import { endpointOf, type RequestTarget } from '../../../../../../nodes/lib/metering/http/endpoint';
 import { readApiRequest } from '../../../../../../nodes/lib/metering/http/request';
 import { type PaidApi, recognizeApi } from '../../../../../../src';
 
@@ -11,7 +11,7 @@ const OPENAI = 'https://api.openai.com/v1/responses';
 const CHAT = 'https://api.openai.com/v1/chat/completions';
 const GEMINI = 'https://generativelanguage.googleapis.com/v1beta/models/flash:generateContent';
 
-function targetOf(address: string, options: object): Target {
+function targetOf(address: string, options: object): RequestTarget {
   const url = new URL(address);
   const api = recognizeApi('POST', url) as PaidApi;
   return { api, url, options: { ...options }, credentialType: undefined, credential: {} };
