@@ -138,7 +138,11 @@ export {
 export { readOriginal } from './engine/deadLetters/copy';
 export type { DeadLetter } from './engine/deadLetters/deadLetter';
 export type { ReplayOptions } from './engine/deadLetters/replay';
-export { deadLettersOf, describeLeftAlone, type LeftAlone } from './engine/deadLetters/sources';
+export {
+  findDeadLetterQueue,
+  describeLeftAlone,
+  type LeftAlone,
+} from './engine/deadLetters/sources';
 export { describeSuperseded } from './engine/deadLetters/superseded';
 export { dispatch, type DispatchResult } from './engine/dispatch/dispatch';
 export { executionName, numberOccurrence } from './engine/dispatch/occurrences';

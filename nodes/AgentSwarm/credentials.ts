@@ -7,11 +7,11 @@ import {
   type WithRedis,
   withRedisOf,
 } from '../../src/internal';
-import { redisOf, selectedRedisCredential } from '../lib/forms/credentials';
+import { readRedisSettings, selectedRedisCredential } from '../lib/forms/credentials';
 import { behaviourOf } from '../lib/forms/versions';
 
 /** Caches the Redis settings per node run, because n8n queries its database each time a credential is read. */
-const settingsOf = perObject(redisOf);
+const readCachedSettings = perObject(readRedisSettings);
 
 /** @throws ValidationError if no credential is selected. n8n's own error would not say which credential is missing. */
 export async function redisSettings(context: IExecuteFunctions): Promise<RedisSettings> {
@@ -24,7 +24,7 @@ export async function redisSettings(context: IExecuteFunctions): Promise<RedisSe
       'Open the node and select the credential that your other Agent Swarm nodes use.',
     );
   }
-  return await settingsOf(context);
+  return await readCachedSettings(context);
 }
 
 /** @throws ValidationError if no credential is selected */

@@ -12,7 +12,7 @@ import {
   ValidationError,
   type WithRedis,
 } from '../../src/internal';
-import { DeliveryFinder, genuineToken } from '../lib/executions/deliveryFinder';
+import { DeliveryFinder, verifyToken } from '../lib/executions/deliveryFinder';
 import { field, shownIf } from '../lib/forms/fields';
 import { isTool } from '../lib/n8nInternals/runningExecution/execution';
 import { nameOfCaller, nameOfExecution } from '../lib/executions/origin';
@@ -197,7 +197,7 @@ export class Reach {
     for (const delivery of await finder.begun()) {
       // Verify the delivery token's signature, because a chat message or other external input can contain a forged
       // token.
-      const token = await genuineToken(context, delivery, withRedis).catch(ifForged);
+      const token = await verifyToken(context, delivery, withRedis).catch(ifForged);
       if (token?.test === false) tokens.push(token);
     }
     const [only, ...more] = tokens;

@@ -1,15 +1,15 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type Stop, STOP_WARNINGS, type StopState } from '../../src/internal';
-import { callsOf } from '../lib/executions/calls';
+import { readCalls } from '../lib/executions/calls';
 import { hintOnce } from '../lib/forms/hints';
 import { behaviourOf } from '../lib/forms/versions';
 
 /** Returns what the Stop Execution field means for this node. */
-export async function stopOf(context: IExecuteFunctions, isOn: boolean): Promise<Stop> {
+export async function readStop(context: IExecuteFunctions, isOn: boolean): Promise<Stop> {
   if (!isOn) return { kind: 'none' };
   if (!behaviourOf(context.getNode()).cancelEndsExecution) return { kind: 'abort_requests' };
-  return { kind: 'end_executions', spared: (await callsOf(context)).executions };
+  return { kind: 'end_executions', spared: (await readCalls(context)).executions };
 }
 
 /** Returns the output field for a stop, and warns if the execution may continue. */

@@ -23,7 +23,7 @@ import { triggerIdOf } from '../lib/activation/startReport';
 import { startTrigger } from '../lib/activation/startTrigger';
 import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
 import { isCancellation } from '../lib/n8nInternals/access/n8nTexts';
-import { brokerOf } from '../lib/forms/credentials';
+import { readBrokerSettings } from '../lib/forms/credentials';
 import { nodeErrorOf } from '../lib/forms/errors';
 import { behaviourOf } from '../lib/forms/versions';
 import { propertiesOf, toSettings } from '../lib/forms/fields';
@@ -103,7 +103,10 @@ async function serversToWatch(
   read?: Servers,
 ): Promise<Servers> {
   const { redis, broker } = read ?? (await readServers(context));
-  return { redis, broker: !broker && needsBroker(settings) ? await brokerOf(context) : broker };
+  return {
+    redis,
+    broker: !broker && needsBroker(settings) ? await readBrokerSettings(context) : broker,
+  };
 }
 
 function openMonitor(context: ITriggerFunctions, settings: MonitorSettings) {

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import type { RedisSettings } from '../../src/internal';
-import { redisOf, selectedRedisCredential } from '../lib/forms/credentials';
+import { readRedisSettings, selectedRedisCredential } from '../lib/forms/credentials';
 
 /** How long a reading is kept, in ms. This also bounds the effect of clock skew between n8n's main process and a worker. */
 const READING_MS = 1000;
@@ -25,12 +25,12 @@ const readings = new Map<string, Reading>();
 export async function redisOfExecution(context: IExecuteFunctions): Promise<RedisSettings> {
   // Older versions of n8n have no execution context.
   const createdAt = context.getExecutionContext?.()?.establishedAt;
-  if (createdAt === undefined) return await redisOf(context);
+  if (createdAt === undefined) return await readRedisSettings(context);
   const key = JSON.stringify([context.getWorkflow().id, selectedRedisCredential(context)]);
   const known = readings.get(key);
   if (known && known.at > createdAt) return known.settings;
   const at = Date.now();
-  const settings = await redisOf(context);
+  const settings = await readRedisSettings(context);
   if (!readings.has(key)) setTimeout(() => readings.delete(key), READING_MS).unref();
   readings.set(key, { at, settings });
   return settings;

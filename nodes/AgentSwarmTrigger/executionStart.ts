@@ -21,7 +21,7 @@ import {
 import { storeDigests } from '../lib/executions/runDigests';
 import { obeyStop } from '../lib/executions/stopWatch';
 import { saveTurnsOnce } from '../lib/executions/turnsOnce';
-import { redisOf } from '../lib/forms/credentials';
+import { readRedisSettings } from '../lib/forms/credentials';
 import { deliveryOf, liveTokenOf } from '../lib/executions/deliveryFinder';
 import { onExecutionEnd } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
@@ -60,7 +60,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   const trigger = context.getNode();
   const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(trigger);
   if (context.getMode() === 'retry' && metersRequests && !isTest(context)) {
-    await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
+    await meterTasks(context, items, () => true, Promise.resolve(await readRedisSettings(context)));
   }
   // Check task leases only in executions that the trigger started. When a user retries an execution by hand, it must
   // run even if its task was dead-lettered.

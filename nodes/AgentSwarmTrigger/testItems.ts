@@ -23,8 +23,8 @@ import {
 } from '../../src/internal';
 import { describeFutileNodes } from '../lib/executions/futileErrors';
 import { toNodeItems } from '../lib/executions/runHost';
-import { sampleScopeOf } from '../lib/executions/samples';
-import { brokerOf, redisOf } from '../lib/forms/credentials';
+import { readSampleScope } from '../lib/executions/samples';
+import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
 import { hintOnce } from '../lib/forms/hints';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
@@ -68,10 +68,10 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
   );
   const json = readTestJson(form);
   if (json !== undefined) return toNodeItems([previewJson(json, settings, onUnmatched)]);
-  const [broker, redis] = [await brokerOf(form), await redisOf(form)];
+  const [broker, redis] = [await readBrokerSettings(form), await readRedisSettings(form)];
   const isAutomatic = isTestDataAutomatic(form);
   if (isAutomatic) {
-    const scope = await sampleScopeOf(context);
+    const scope = await readSampleScope(context);
     const samples = await withRedis(redis, (open) => readSamples(open, scope, settings.topology));
     if (samples) {
       hintOnce(context, describeSamples(samples));

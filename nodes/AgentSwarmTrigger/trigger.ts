@@ -19,7 +19,7 @@ import {
 import type { OpenTrigger } from '../lib/activation/backgroundStart';
 import { triggerIdOf } from '../lib/activation/startReport';
 import { startTrigger } from '../lib/activation/startTrigger';
-import { brokerOf, redisOf } from '../lib/forms/credentials';
+import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
 import { describeFutile, describeFutileNodes } from '../lib/executions/futileErrors';
 import { n8nRuns } from '../lib/executions/runHost';
 import { checkActivation } from '../lib/n8nInternals/checks';
@@ -56,8 +56,8 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
     spillLanes,
     storesInput: readStoreInput(context),
     reloadCredentials: {
-      broker: () => brokerOf(context),
-      redis: () => redisOf(context),
+      broker: () => readBrokerSettings(context),
+      redis: () => readRedisSettings(context),
     },
     host: n8nRuns(context),
     workflow: { name: workflow.name ?? '', id: workflow.id },
@@ -67,8 +67,8 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
     callbacks: callbackSettings(context),
   };
   return async (readServers, connect, start) => {
-    // Without RabbitMQ in the credential, `brokerOf` throws the error that names the field.
-    const { redis, broker = await brokerOf(context) } = await readServers();
+    // Without RabbitMQ in the credential, `readBrokerSettings` throws the error that names the field.
+    const { redis, broker = await readBrokerSettings(context) } = await readServers();
     const { rateLimit } = settings;
     if (connect === 'fail_fast' && rateLimit && !rateLimit.initialLimits) {
       const known = await rateLimiterFor(redis).rateLimits.state(rateLimit.name);

@@ -4,7 +4,7 @@ import { adviceOf, type RedisSettings, withRedisOf } from '../../src/internal';
 import { liveTokenOf, ownDeliveries } from '../lib/executions/deliveryFinder';
 import { followResumed } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
-import { redisOf } from '../lib/forms/credentials';
+import { readRedisSettings } from '../lib/forms/credentials';
 import { nodeErrorOf } from '../lib/forms/errors';
 import { readFlagField } from '../lib/forms/parameters';
 import { budgetTimeZone } from '../lib/forms/timeZone';
@@ -39,7 +39,7 @@ export async function supplyModel(
   const model: unknown = await context.getInputConnectionData('ai_languageModel', itemIndex);
   try {
     checkSubNode(context);
-    const redis = await redisOf(context);
+    const redis = await readRedisSettings(context);
     const caller = parentContext(context);
     followResumed(caller, () => Promise.resolve(withRedisOf(redis)));
     await continueMetering(caller, () => Promise.resolve(redis));

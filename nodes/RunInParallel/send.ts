@@ -4,7 +4,7 @@ import { fanOut, publisherOf, sha256 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, callSiteOf } from '../lib/executions/origin';
-import { brokerOf } from '../lib/forms/credentials';
+import { readBrokerSettings } from '../lib/forms/credentials';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 
@@ -21,7 +21,7 @@ export function sender(
     const asked = [origin.name, sha256(JSON.stringify(content))];
     // The publisher connects lazily, so a resumed execution with nothing left to send can collect its results while
     // RabbitMQ is down.
-    const publisher = publisherOf(await brokerOf(context));
+    const publisher = publisherOf(await readBrokerSettings(context));
     const hasParentTask = work.parent !== undefined;
     // A retry of the parent task reuses this group, except in a sub-workflow, where each call creates new groups.
     const keepsData = hasParentTask && context.getMode() !== 'integrated';

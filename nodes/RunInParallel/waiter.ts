@@ -13,8 +13,8 @@ import {
   type WithRedis,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { DeliveryFinder, genuineToken } from '../lib/executions/deliveryFinder';
-import { rootExecutionOf } from '../lib/executions/swarm';
+import { DeliveryFinder, verifyToken } from '../lib/executions/deliveryFinder';
+import { findRootExecution } from '../lib/executions/swarm';
 import { type ConcurrencyLimit, countSlots } from '../lib/n8nInternals/instance/concurrency';
 import { type ChainLink, readStatus } from '../lib/n8nInternals/otherExecutions/callChain';
 import { isTest } from '../lib/n8nInternals/runningExecution/execution';
@@ -62,12 +62,12 @@ export class Waiter {
     limit: ConcurrencyLimit,
   ): Promise<Waiter> {
     const withRedis = await requireRedis(context);
-    const tokens = await tokensOf(context, withRedis);
+    const tokens = await verifyStartTokens(context, withRedis);
     const tasks = runsTasks(root) ? tokens : [];
     const paths =
       tokens.length > 0
         ? await withRedis((redis) => Promise.all(tokens.map((one) => pathInSwarm(redis, one))))
-        : [[swarmOfExecution(await rootExecutionOf(context))]];
+        : [[swarmOfExecution(await findRootExecution(context))]];
     const holder = {
       id: `execution ${root.id}`,
       names: paths.flatMap((path) => path.slice(-1)),
@@ -141,10 +141,13 @@ const runsTasks = ({ mode, nodes }: ChainLink): boolean =>
   mode === 'trigger' && nodes.some(({ type }) => type.endsWith('.agentSwarmTrigger'));
 
 /** Returns the verified tokens that the execution started with. Sending reports an invalid token, so it is skipped here. */
-async function tokensOf(context: IExecuteFunctions, withRedis: WithRedis): Promise<LiveToken[]> {
+async function verifyStartTokens(
+  context: IExecuteFunctions,
+  withRedis: WithRedis,
+): Promise<LiveToken[]> {
   const deliveries = await new DeliveryFinder(context).begun();
   const tokens = await Promise.all(
-    deliveries.map((one) => genuineToken(context, one, withRedis).catch(() => undefined)),
+    deliveries.map((one) => verifyToken(context, one, withRedis).catch(() => undefined)),
   );
   return tokens.flatMap((token) => (token && !token.test && !isTest(context) ? token : []));
 }

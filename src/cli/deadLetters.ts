@@ -1,7 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
 import { discardDeadLetters, replayDeadLetters } from '../operations/actions/deadLetters';
-import { deadLettersOf, describeLeftAlone, type LeftAlone } from '../engine/deadLetters/sources';
+import {
+  findDeadLetterQueue,
+  describeLeftAlone,
+  type LeftAlone,
+} from '../engine/deadLetters/sources';
 import { describeSuperseded } from '../engine/deadLetters/superseded';
 import { parseJson } from '../base/messages/body';
 import { messageOf, ValidationError } from '../base/core/errors';
@@ -87,7 +91,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     .option('--limit <count>', 'maximum number to list', parseCount, 50)
     .action(async (queue: string, flags: Flags) => {
       const options = { filter: filterOf(flags), limit: flags.limit };
-      const browsed = await browse(await sourceOf(queue, flags, terminal), options);
+      const browsed = await browse(await findSource(queue, flags, terminal), options);
       terminal.out(flags.json ? formatJson(browsed, 2) : formatList(browsed));
     });
 
@@ -95,7 +99,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     .description('Show one dead letter with its reason, attempts, headers and body.')
     .argument('<id>', 'ID from the output of list')
     .action(async (queue: string, id: string, flags: Flags) => {
-      const source = await sourceOf(queue, flags, terminal);
+      const source = await findSource(queue, flags, terminal);
       const deadLetter = await getDeadLetter(source, id);
       if (deadLetter) {
         terminal.out(
@@ -127,7 +131,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
           'Check them with --dry-run, then add --yes.',
         );
       }
-      const target = { source: await sourceOf(queue, flags, terminal), logAs: { queue } };
+      const target = { source: await findSource(queue, flags, terminal), logAs: { queue } };
       const options = { ...selectionOf(flags), to, edit, withoutDeadline, perSecond };
       // Replay needs Redis. Report a missing URL as the error, not as a warning about the audit log.
       redisSettings(flags, terminal.env);
@@ -140,7 +144,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
   withSelection(command.command('discard'))
     .description('Delete dead letters. Prints each as a line of JSON.')
     .action(async (queue: string, flags: Flags) => {
-      const source = await sourceOf(queue, { ...flags, onlySource: true }, terminal);
+      const source = await findSource(queue, { ...flags, onlySource: true }, terminal);
       const { print, sync } = copyPrinter(terminal, source);
       const control = { signal: stopSignal(), beforeRemoval: sync };
       const [operator, target] = [operatorOf(flags, terminal), { source, logAs: { queue } }];
@@ -154,17 +158,21 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
  * Without `--dead-queue`, the command reads `<queue>.dead` while that has messages, and otherwise the trigger's
  * dead-letter queue. The user may not know that the latter is shared, so other sources are then left out by default.
  */
-async function sourceOf(queue: string, flags: Flags, { env }: Terminal): Promise<DeadLetterQueue> {
+async function findSource(
+  queue: string,
+  flags: Flags,
+  { env }: Terminal,
+): Promise<DeadLetterQueue> {
   const broker = brokerSettings(flags, env);
   const withRedis =
     (flags.redis ?? env.REDIS_URL) ? withRedisOf(redisSettings(flags, env)) : undefined;
   const named = flags.deadQueue ?? deadQueueOf(queue);
-  let source = await deadLettersOf({ broker, withRedis }, queue, flags.deadQueue);
+  let source = await findDeadLetterQueue({ broker, withRedis }, queue, flags.deadQueue);
   if (
     source.queue !== named &&
     (await readQueueSnapshots(broker, [named])).queues.get(named)?.ready
   )
-    source = await deadLettersOf({ broker, withRedis }, queue, named);
+    source = await findDeadLetterQueue({ broker, withRedis }, queue, named);
   const isForAll = flags.allSources ?? (!flags.onlySource && source.queue === named);
   return isForAll ? { ...source, only: undefined } : source;
 }

@@ -116,7 +116,7 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
 const PENDING = '  No trigger has received such a task. If one has been sent, it will not run.';
 const NO_REF = '  If this is a ref, nothing is canceled: add --key-type ref.';
 
-async function queuesOf(redis: RedisClient, flags: Flags): Promise<RegisteredQueue[]> {
+async function findQueues(redis: RedisClient, flags: Flags): Promise<RegisteredQueue[]> {
   return (await registeredQueues(redis))
     .filter(
       ({ queue, vhost }) => (flags.queue ?? queue) === queue && (flags.vhost ?? vhost) === vhost,
@@ -131,7 +131,7 @@ async function findTasks(
   flags: Flags,
   canceled: CanceledByName | undefined,
 ): Promise<FoundTask[]> {
-  const queues = await queuesOf(redis, flags);
+  const queues = await findQueues(redis, flags);
   const queueIds = queues.map(({ queueId }) => queueId);
   const found = canceled?.task
     ? [canceled.task]
@@ -165,7 +165,7 @@ async function queueToCancelIn(
   { key, kinds, scope }: Omit<CancelQuery, 'queueId'>,
   flags: Flags,
 ): Promise<string | undefined> {
-  const queueIds = (await queuesOf(redis, flags)).map(({ queueId }) => queueId);
+  const queueIds = (await findQueues(redis, flags)).map(({ queueId }) => queueId);
   for (const kind of kinds) {
     const found = await Promise.all(
       queueIds.map((queueId) =>

@@ -7,11 +7,11 @@ import {
   UnavailableError,
   withRedis,
 } from '../../../src/internal';
-import { brokerIfConfigured, redisOf } from '../forms/credentials';
+import { brokerIfConfigured, readRedisSettings } from '../forms/credentials';
 
 /** Reads the current Redis and RabbitMQ settings from the credentials, without caching. */
 export const readServers = async (context: ITriggerFunctions): Promise<Servers> => ({
-  redis: await redisOf(context),
+  redis: await readRedisSettings(context),
   broker: await brokerIfConfigured(context),
 });
 

@@ -1,7 +1,7 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { recordStartFailure, type StartFailure, Sweeper, withRedis } from '../../../src/internal';
-import { redisOf } from '../forms/credentials';
+import { readRedisSettings } from '../forms/credentials';
 import { triggerErrorOf } from '../forms/errors';
 
 export const STARTS_AUTOMATICALLY = 'The trigger starts automatically once the cause is fixed.';
@@ -63,7 +63,7 @@ export class StartReport {
     const { id, name = '' } = context.getWorkflow();
     const failure = { ...details, workflow: { id, name }, node: context.getNode().name, since };
     const trigger = `${context.getInstanceId()}/${triggerIdOf(context)}`;
-    await withRedis(await redisOf(context), (redis) =>
+    await withRedis(await readRedisSettings(context), (redis) =>
       recordStartFailure(redis, trigger, this.isEnded ? undefined : failure),
     );
   }

@@ -10,7 +10,7 @@ import {
 } from '../../../src/internal';
 import {
   type Caller,
-  callersOf,
+  readCallers,
   callingWorkflow,
 } from '../n8nInternals/otherExecutions/executionRecord';
 import type { DeliveryFinder } from './deliveryFinder';
@@ -30,7 +30,7 @@ interface Calls {
   readonly outermost: Caller | undefined;
 }
 
-export const callsOf = perObject(async (context: IExecuteFunctions): Promise<Calls> => {
+export const readCalls = perObject(async (context: IExecuteFunctions): Promise<Calls> => {
   const executions: (string | undefined)[] = [context.getExecutionId()];
   const workflows = [context.getWorkflow().id];
   let outermost: Caller | undefined;
@@ -38,7 +38,7 @@ export const callsOf = perObject(async (context: IExecuteFunctions): Promise<Cal
     // The direct caller is known even if n8n has deleted its record.
     executions.push(context.getExecutionContext?.()?.parentExecutionId);
     workflows.push(callingWorkflow(context));
-    for await (outermost of callersOf(context)) {
+    for await (outermost of readCallers(context)) {
       executions.push(outermost.id);
       workflows.push(outermost.calledBy);
     }
@@ -49,7 +49,7 @@ export const callsOf = perObject(async (context: IExecuteFunctions): Promise<Cal
 
 /** Identifies the outermost execution among all n8n installations. */
 export const outermostExecution = async (context: IExecuteFunctions): Promise<string> =>
-  executionName(context.getInstanceId(), (await callsOf(context)).executions.at(-1) ?? '');
+  executionName(context.getInstanceId(), (await readCalls(context)).executions.at(-1) ?? '');
 
 /** Returns how often this node has met `subject` before, in all calls of its sub-workflow by the outermost execution. */
 export async function countEarlier(
@@ -73,13 +73,13 @@ export function readSender(
   context: IExecuteFunctions,
   finder: DeliveryFinder,
 ): (index: number) => Promise<string> {
-  const originOf = readOrigin(context, finder);
+  const readItemOrigin = readOrigin(context, finder);
   const hash = memoize((name: string) => sha256(name).slice(0, 16));
   let execution: string | undefined;
   return async (index) => {
-    const origin = await originOf(index);
+    const origin = await readItemOrigin(index);
     if (isTaskOrigin(origin)) return hash(origin.name);
-    const { outermost } = await callsOf(context);
+    const { outermost } = await readCalls(context);
     execution ??= outermost ? nameOfCaller(outermost) : nameOfExecution(context).name;
     return hash(execution);
   };

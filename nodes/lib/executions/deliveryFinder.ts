@@ -12,8 +12,8 @@ import { nodeError } from '../forms/errors';
 import { isTest, isTool } from '../n8nInternals/runningExecution/execution';
 import {
   type Caller,
-  callersOf,
-  firstCallerOf,
+  readCallers,
+  readFirstCaller,
   firstNodeName,
   inputCount,
   type NodeOutput,
@@ -99,7 +99,7 @@ export class DeliveryFinder {
 
   /** In a sub-workflow, returns the top-level calling execution. */
   async firstCaller(): Promise<Caller | undefined> {
-    return await firstCallerOf(this.context);
+    return await readFirstCaller(this.context);
   }
 
   /** Returns the items that this execution started with. */
@@ -220,7 +220,7 @@ type TokenContext = Pick<
  *
  * @throws ValidationError unless the token was issued by a trigger that uses the same Redis
  */
-export async function genuineToken(
+export async function verifyToken(
   context: TokenContext,
   delivery: string,
   withRedis: WithRedis,
@@ -238,12 +238,12 @@ export async function genuineToken(
  *
  * @throws ValidationError if the token was not issued by a trigger that uses the same Redis
  */
-export async function tokenIn(
+export async function verifyTokenForChange(
   context: TokenContext,
   delivery: string,
   withRedis: WithRedis,
 ): Promise<DeliveryToken> {
-  if (!isTest(context)) return await genuineToken(context, delivery, withRedis);
+  if (!isTest(context)) return await verifyToken(context, delivery, withRedis);
   const token = readToken(delivery);
   if (token.test) return token;
   context.addExecutionHints?.({
@@ -301,7 +301,7 @@ export const isStartedByTask = (context: StartContext): boolean =>
  * the caller has no tasks, the search continues up the call chain.
  */
 async function callerDeliveries(context: FinderContext): Promise<ItemsByDelivery> {
-  for await (const caller of callersOf(context)) {
+  for await (const caller of readCallers(context)) {
     const found = itemsByDelivery(caller.startItems());
     if (found.size > 0) return found;
   }

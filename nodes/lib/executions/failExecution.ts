@@ -2,7 +2,7 @@ import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 
 import { perObject } from '../../../src/internal';
 import { withExecute } from '../n8nInternals/access/withExecute';
-import { callersOf, flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
+import { readCallers, flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 import { markInterrupted } from '../n8nInternals/resuming/checkpoint';
 import { executionKey, failBeforeNextNode } from '../n8nInternals/runningExecution/execution';
 import { replaceNodeTypes } from '../n8nInternals/runningExecution/nodeTypes';
@@ -46,7 +46,7 @@ export async function failExecution(
   error: Error,
 ): Promise<void> {
   fail(context, error);
-  for await (const { id } of callersOf(context)) fail(runningExecution(id) ?? {}, error);
+  for await (const { id } of readCallers(context)) fail(runningExecution(id) ?? {}, error);
 }
 
 /** Returns the error passed to `failExecution`, if any, so that a node that is still running can stop too. */

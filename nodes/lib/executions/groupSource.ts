@@ -1,7 +1,7 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import type { FanOutWork } from '../../../src/internal';
-import { brokerOf } from '../forms/credentials';
+import { readBrokerSettings } from '../forms/credentials';
 import { behaviourOf } from '../forms/versions';
 import { type DeliveryFinder, startNode } from './deliveryFinder';
 
@@ -16,7 +16,7 @@ const REQUEST_TRIGGER = /\.(webhook|formTrigger|chatTrigger)$/;
  *
  * @param task the trigger item of the parent task, if there is one
  */
-export async function groupSourceOf(
+export async function readGroupSource(
   context: IExecuteFunctions,
   finder: DeliveryFinder,
   task: IDataObject | undefined,
@@ -26,7 +26,7 @@ export async function groupSourceOf(
     REQUEST_TRIGGER.test(startNode(context).type ?? '') ? finder.begunWith()[0]?.json : undefined;
   // Ignore credential errors here. A test run with placeholder results needs no RabbitMQ, and a real run reports the
   // error when it publishes its tasks.
-  const broker = await brokerOf(context).catch(() => undefined);
+  const broker = await readBrokerSettings(context).catch(() => undefined);
   return {
     workflow: { id, name },
     execution: context.getExecutionId(),

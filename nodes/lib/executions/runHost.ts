@@ -15,7 +15,7 @@ import {
 } from '../n8nInternals/runningExecution/engine';
 import { isQueueMode } from '../n8nInternals/access/environment';
 import { watchPublications } from '../n8nInternals/instance/publication';
-import { readinessOf, resumeExecution } from '../n8nInternals/resuming/resume';
+import { checkReadiness, resumeExecution } from '../n8nInternals/resuming/resume';
 import {
   errorsOfWaiting,
   readSavedExecution,
@@ -69,7 +69,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
     },
     tasksOf: async (execution) => keysOf(await readStartItems(context, execution)),
     stop: (execution) => stopExecution(context, execution),
-    readiness: (waiting) => readinessOf(context, waiting),
+    readiness: (waiting) => checkReadiness(context, waiting),
     resume: (waiting) => resumeExecution(context, waiting),
     async wasStopped(waiting) {
       const errors = await errorsOfWaiting(context, waiting);

@@ -9,19 +9,26 @@ import {
   withRedis,
   withRedisIfFast,
 } from '../../../src/internal';
-import { brokerOf, redisOf, selectedRedisCredential } from '../forms/credentials';
-import { isTest, projectOf } from '../n8nInternals/runningExecution/execution';
+import {
+  readBrokerSettings,
+  readRedisSettings,
+  selectedRedisCredential,
+} from '../forms/credentials';
+import { isTest, readProjectId } from '../n8nInternals/runningExecution/execution';
 
 /** How long a test waits for Redis to store its samples. No longer than Dispatch itself waits for Redis. */
 const WAIT_MS = 2000;
 
 /** Samples belong to the workflow's project. If n8n does not name the project, they belong to the workflow alone. */
-export async function sampleScopeOf(context: IExecuteFunctions): Promise<SampleScope> {
-  const project = await projectOf(context);
+export async function readSampleScope(context: IExecuteFunctions): Promise<SampleScope> {
+  const project = await readProjectId(context);
   const owner = project
     ? `project ${project}`
     : `workflow ${context.getWorkflow().id ?? context.getExecutionId()}`;
-  return { owner: `${context.getInstanceId()} ${owner}`, vhost: (await brokerOf(context)).vhost };
+  return {
+    owner: `${context.getInstanceId()} ${owner}`,
+    vhost: (await readBrokerSettings(context)).vhost,
+  };
 }
 
 /**
@@ -39,9 +46,9 @@ export async function keepSamples(
   if (requests.length === 0 || !isTest(context) || !selectedRedisCredential(context)) return [];
   const source = { node: context.getNode().name, workflow: context.getWorkflow().name ?? '' };
   const stored = await withRedisIfFast(
-    async (use) => await withRedis(await redisOf(context), use),
+    async (use) => await withRedis(await readRedisSettings(context), use),
     async (redis) =>
-      storeSamples(redis, await sampleScopeOf(context), source, sampleMessages(requests, sender)),
+      storeSamples(redis, await readSampleScope(context), source, sampleMessages(requests, sender)),
     WAIT_MS,
   );
   return (stored ?? []).flatMap(({ exchange, routingKey }) => (exchange === '' ? routingKey : []));

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { memoize, mustEnd, type WithRedis, withRedisIfFast } from '../../../src/internal';
-import { firstCallerOf } from '../n8nInternals/otherExecutions/executionRecord';
+import { readFirstCaller } from '../n8nInternals/otherExecutions/executionRecord';
 import { cancelInsteadOfFailing } from '../n8nInternals/otherExecutions/stopExecution';
 import { executionKey, guardNodes } from '../n8nInternals/runningExecution/execution';
 import { DeliveryFinder, type FinderContext, liveTokenOf } from './deliveryFinder';
@@ -29,7 +29,7 @@ export function obeyStop(
   const prepare = memoize(async () => ({
     withRedis: await openRedis(),
     tasks: (await new DeliveryFinder(context).begun()).flatMap((one) => liveTokenOf(one) ?? []),
-    execution: (await firstCallerOf(context))?.id ?? context.getExecutionId(),
+    execution: (await readFirstCaller(context))?.id ?? context.getExecutionId(),
   }));
   let isStopped: boolean | undefined = false;
   let checkAt = performance.now() + CHECK_MS;

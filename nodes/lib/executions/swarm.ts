@@ -2,7 +2,7 @@ import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import { BUDGET_LABELS, DOLLAR, getOrInsert, readDollars } from '../../../src/internal';
 import { requireValue } from '../forms/dollars';
-import { firstCallerOf } from '../n8nInternals/otherExecutions/executionRecord';
+import { readFirstCaller } from '../n8nInternals/otherExecutions/executionRecord';
 import { executionKey } from '../n8nInternals/runningExecution/execution';
 import { nodesOfWorkflow } from '../n8nInternals/runningExecution/workflowNodes';
 import { DeliveryFinder, deliveryOf } from './deliveryFinder';
@@ -11,7 +11,7 @@ import { nameOfCaller, nameOfExecution } from './origin';
 import { isLimiter } from './unmetered/paidNodes';
 
 /**
- * Caches the result of `rootExecutionOf` per execution, because looking up a sub-workflow's caller needs a query to
+ * Caches the result of `findRootExecution` per execution, because looking up a sub-workflow's caller needs a query to
  * n8n's database.
  */
 const roots = new WeakMap<object, Promise<string>>();
@@ -20,12 +20,12 @@ const roots = new WeakMap<object, Promise<string>>();
  * Returns the unique name of the top-level execution: this execution or, in a sub-workflow, its outermost caller. The
  * name identifies the root of a fan-out that has no parent task.
  */
-export function rootExecutionOf(context: IExecuteFunctions): Promise<string> {
+export function findRootExecution(context: IExecuteFunctions): Promise<string> {
   return getOrInsert(roots, executionKey(context) ?? context, () => findRoot(context));
 }
 
 async function findRoot(context: IExecuteFunctions): Promise<string> {
-  const caller = await firstCallerOf(context);
+  const caller = await readFirstCaller(context);
   return caller ? nameOfCaller(caller) : nameOfExecution(context).name;
 }
 

@@ -50,7 +50,7 @@ export function selectedRedisCredential(
   return node.credentials?.[name];
 }
 
-export async function redisOf(context: HasCredentials): Promise<RedisSettings> {
+export async function readRedisSettings(context: HasCredentials): Promise<RedisSettings> {
   return behaviourOf(context.getNode()).hasCombinedCredential
     ? readRedisPart(await context.getCredentials(swarmCredential.name))
     : readRedisCredential(await context.getCredentials(redisCredential.name));
@@ -66,7 +66,7 @@ export async function brokerIfConfigured(
 }
 
 /** @throws ValidationError when the RabbitMQ part of the credential is empty */
-export async function brokerOf(context: HasCredentials): Promise<BrokerSettings> {
+export async function readBrokerSettings(context: HasCredentials): Promise<BrokerSettings> {
   const broker = await brokerIfConfigured(context);
   if (broker) return broker;
   const name = context.getNode().credentials?.[swarmCredential.name]?.name ?? 'Agent Swarm';

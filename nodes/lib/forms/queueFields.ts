@@ -9,7 +9,7 @@ import {
   ValidationError,
   withRedis,
 } from '../../../src/internal';
-import { brokerIfConfigured, redisOf } from './credentials';
+import { brokerIfConfigured, readRedisSettings } from './credentials';
 import { field, type Field, type Shown } from './fields';
 
 /**
@@ -78,7 +78,7 @@ export async function searchConsumedQueues(
 }
 
 async function listConsumedQueues(context: ILoadOptionsFunctions, filter: string | undefined) {
-  return matching(await withRedis(await redisOf(context), consumedQueues), filter);
+  return matching(await withRedis(await readRedisSettings(context), consumedQueues), filter);
 }
 
 /** Returns the first page, starting at `from`, that still has results after internal queues are filtered out. */

@@ -9,7 +9,7 @@ import {
   readFlag,
   ValidationError,
 } from '../../../src/internal';
-import { redisOf } from './credentials';
+import { readRedisSettings } from './credentials';
 import { field, propertiesOf, toSettings } from './fields';
 import { toFraction } from './parameters';
 import { matching, requiredName, withListErrors } from './queueFields';
@@ -161,6 +161,6 @@ export async function searchRateLimits(
   filter?: string,
 ): Promise<INodeListSearchResult> {
   return await withListErrors(this, 'rate limits', async () =>
-    matching(await rateLimiterFor(await redisOf(this)).rateLimits.names(), filter),
+    matching(await rateLimiterFor(await readRedisSettings(this)).rateLimits.names(), filter),
   );
 }

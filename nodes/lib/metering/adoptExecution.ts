@@ -8,7 +8,7 @@ import { failExecution, registerCaller } from '../executions/failExecution';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { saveTurnsOnce } from '../executions/turnsOnce';
 import { watchPaidNodes } from '../executions/unmetered/watch';
-import { redisOf } from '../forms/credentials';
+import { readRedisSettings } from '../forms/credentials';
 import { nodeError, nodeErrorOf } from '../forms/errors';
 import { contextOfNode, type FailedCall } from '../n8nInternals/runningExecution/lifecycle';
 import {
@@ -74,7 +74,7 @@ async function reopenMeter(
   trigger: IExecuteFunctions,
   plan: MeteringPlan,
 ): Promise<ExecutionMeter> {
-  const redis = await redisOf(trigger).catch((error: unknown) => {
+  const redis = await readRedisSettings(trigger).catch((error: unknown) => {
     const message = `The credential with which "${plan.trigger}" started this task cannot be read, so its LLM requests cannot be metered: ${messageOf(error)}`;
     const description = `Select a working credential in "${plan.trigger}", publish the workflow, and run the task again.`;
     throw Object.assign(new Error(message), { description });

@@ -4,7 +4,7 @@ import { getOrInsert, type RedisSettings } from '../../../src/internal';
 import { isStartedByTask } from '../executions/deliveryFinder';
 import { METERING_PLAN, type MeteringPlan, planOf } from '../executions/meteringPlan';
 import { reportMissing } from '../n8nInternals/access/report';
-import { callersOf } from '../n8nInternals/otherExecutions/executionRecord';
+import { readCallers } from '../n8nInternals/otherExecutions/executionRecord';
 import { executionKey, isTest } from '../n8nInternals/runningExecution/execution';
 import { ExecutionMeter } from './executionMeter';
 import { meterOf, runningMeter, startMetering } from './meterExecution';
@@ -64,7 +64,7 @@ async function ofCallers(
   if (context.getMode() !== 'integrated') return undefined;
   const parent = runningMeter(context.getExecutionContext?.()?.parentExecutionId ?? '');
   if (parent || !mayBeCalledByTask(context)) return parent;
-  for await (const { id, flow } of callersOf(context)) {
+  for await (const { id, flow } of readCallers(context)) {
     const found = runningMeter(id) ?? (flow[METERING_PLAN] as MeteringPlan | undefined);
     if (found) return found;
   }

@@ -59,7 +59,7 @@ export class ExecutionMeter {
    */
   async open(context: MeteredContext, itemIndex?: number): Promise<NodeMeter> {
     const { trigger, timeZone, maxMs, maxOutputTokens, reusesResponses } = this.plan;
-    const tasks = await this.tasksOf(context, itemIndex);
+    const tasks = await this.findTasks(context, itemIndex);
     const tenant = tasks.tenant ?? '';
     const index = itemIndex ?? 0;
     const meter: NodeMeter = await NodeMeter.open({
@@ -97,7 +97,7 @@ export class ExecutionMeter {
    * Returns the tasks to charge for a node's requests. Items are traced back to their tasks only if the execution is a
    * batch.
    */
-  async tasksOf(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
+  async findTasks(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
     const traced = this.tasks.length > 1 ? await tasksOfCall(context, itemIndex) : undefined;
     if (traced && traced.tasks.length > 0) return traced;
     const tokens = this.tasks.map(({ token }) => token);

@@ -26,7 +26,7 @@ export interface LimiterSource {
 export interface CallLimiter {
   readonly begin: MeterOptions['beginCall'];
   /** Returns a rate limit's configured limits, for use in error messages. */
-  limitsOf(rateLimit: string): Promise<RateLimitLimits | undefined>;
+  readConfiguredLimits(rateLimit: string): Promise<RateLimitLimits | undefined>;
 }
 
 /** Returns the rate limiter for a node. Before each request, it stores the node's limits and who uses the rate limit. */
@@ -51,6 +51,6 @@ export function limiterOf({
       await register(options.rateLimit).catch(() => undefined);
       return await beginCall(rateLimiter, { ...options, queueId, owner });
     },
-    limitsOf: async (name) => (await rateLimits.state(name))?.limits,
+    readConfiguredLimits: async (name) => (await rateLimits.state(name))?.limits,
   };
 }

@@ -296,7 +296,7 @@ export class LlmRequest {
         entry.ended({ ...factsOf(metered, undefined), failed: 'refused' });
         return false;
       }
-      const shown = this.abandon(await this.errorOf(rateLimit, error));
+      const shown = this.abandon(await this.explainError(rateLimit, error));
       entry.refused(shown);
       // A fallback model would take over after any error, so end the execution even if the budget is only reserved.
       const isFatal =
@@ -312,11 +312,11 @@ export class LlmRequest {
     return false;
   }
 
-  private async errorOf(rateLimit: string, error: unknown): Promise<NodeOperationError> {
+  private async explainError(rateLimit: string, error: unknown): Promise<NodeOperationError> {
     const { node, limiter, task } = this.meter;
     if (this.stopped.aborted) return this.stopped.reason as NodeOperationError;
     if (error instanceof RateLimitRefusal) {
-      const limits = await limiter.limitsOf(rateLimit).catch(() => undefined);
+      const limits = await limiter.readConfiguredLimits(rateLimit).catch(() => undefined);
       return refusalError(node, rateLimit, error.result, limits, task !== undefined);
     }
     if (error instanceof BudgetRefusal) {

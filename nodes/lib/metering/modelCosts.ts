@@ -14,7 +14,7 @@ import {
   type WithRedis,
 } from '../../../src/internal';
 import { failExecution } from '../executions/failExecution';
-import { rootExecutionOf } from '../executions/swarm';
+import { findRootExecution } from '../executions/swarm';
 import { nodeErrorOf } from '../forms/errors';
 import { hintOnce } from '../forms/hints';
 import type { InternalId } from '../n8nInternals/access/catalog';
@@ -93,7 +93,7 @@ export async function readMoney(source: MoneySource, withRedis: WithRedis): Prom
   const { budgets, pricesOf } = await readMoneyFields(source, withRedis);
   const { id = '', name = '' } = context.getWorkflow();
   const rootExecution =
-    tasks.tasks.length === 0 ? await rootExecutionOf(parentContext(context)) : undefined;
+    tasks.tasks.length === 0 ? await findRootExecution(parentContext(context)) : undefined;
   const costsOf: Money['costsOf'] = (endpoint, model) => {
     const { provider, address, isIdentified, isFree } = endpoint;
     const ownPrices = pricesOf(model) ?? (isFree ? FREE : undefined);

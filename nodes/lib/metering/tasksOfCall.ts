@@ -72,7 +72,7 @@ async function findTasks(
     const items = await finder.triggerItems();
     const begun = [...items.keys()];
     const indexes = () => (itemIndex === undefined ? caller.getInputData().keys() : [itemIndex]);
-    const own = begun.length > 1 ? await ownOf(finder, indexes()) : undefined;
+    const own = begun.length > 1 ? await findOwn(finder, indexes()) : undefined;
     const deliveries = own === undefined ? begun : [own];
     const tasks = deliveries.flatMap((one) => liveTokenOf(one) ?? []);
     const [tenant, ...others] = new Set(
@@ -95,7 +95,7 @@ async function findTasks(
  * Returns the delivery token that all given items share, or undefined if they belong to different tasks. Checking only
  * the first item is not enough, because n8n nodes use one model instance for all of their items (observed in n8n 2.40).
  */
-async function ownOf(
+async function findOwn(
   finder: DeliveryFinder,
   indexes: Iterable<number>,
 ): Promise<string | undefined> {

@@ -1,7 +1,7 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { type DeliveryItem, queryTask, readToken, withRedis } from '../../../src/internal';
-import { redisOf } from '../forms/credentials';
+import { readRedisSettings } from '../forms/credentials';
 import { isMissing, reportMissing } from './access/report';
 
 /**
@@ -24,7 +24,9 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
     const token = readToken(swarm.delivery);
     if (token.test) return;
     const name = { ...token, scope: { match: 'delivery' } } as const;
-    const task = await withRedis(await redisOf(context), (redis) => queryTask(redis, name));
+    const task = await withRedis(await readRedisSettings(context), (redis) =>
+      queryTask(redis, name),
+    );
     if (task.state === 'unknown') return;
     // The record may already belong to a newer task with the same key, whose execution has not started yet.
     if (Date.parse(task.first_seen ?? '') > (token.since ?? Infinity)) return;

@@ -52,10 +52,10 @@ export async function diagnoseConnection(settings: RedisSettings): Promise<Diagn
       return [];
     case 'sentinel':
       return await probeAll(settings, settings.sentinels, 'sentinel', async (client, at) => [
-        await primaryOf(client, settings.name, at),
+        await findPrimary(client, settings.name, at),
       ]);
     case 'cluster':
-      return await probeAll(settings, settings.nodes, 'server', primariesOf);
+      return await probeAll(settings, settings.nodes, 'server', findPrimaries);
   }
 }
 
@@ -88,7 +88,7 @@ async function probeAll(
   ];
 }
 
-async function primaryOf(
+async function findPrimary(
   client: Redis,
   name: string,
   { host, port }: ServerAddress,
@@ -104,7 +104,10 @@ async function primaryOf(
 
 type SlotRange = [from: number, to: number, primary: [host: string, port: number]];
 
-async function primariesOf(client: Redis, { host, port }: ServerAddress): Promise<ServerAddress[]> {
+async function findPrimaries(
+  client: Redis,
+  { host, port }: ServerAddress,
+): Promise<ServerAddress[]> {
   if ((await client.cluster('INFO')).includes('cluster_state:ok')) {
     const ranges = (await client.cluster('SLOTS')) as unknown as SlotRange[];
     return ranges.map(([, , [primary, at]]) => ({ host: primary || host, port: at }));

@@ -31,7 +31,7 @@ export interface CallbacksOptions {
    *
    * @compat 1.1.0 data
    */
-  successorOf(task: TaskName, delegatedTo: string, firstSeen: string): Promise<string>;
+  deriveSuccessorKey(task: TaskName, delegatedTo: string, firstSeen: string): Promise<string>;
   /** Loads a task's full result. If the result is a stored payload, its TTL is extended to at least `keepMs`. */
   loadResult(stored: StoredResult, keepMs: number): Promise<ResultReport>;
   readonly emit: EmitEvent;
@@ -72,7 +72,7 @@ export class Callbacks {
       redis,
       queueId,
       emit,
-      requestOf: this.mayCall ? (callback) => this.requestOf(callback) : undefined,
+      buildRequest: this.mayCall ? (callback) => this.buildRequest(callback) : undefined,
       onGivenUp: (recipient, problem) => this.logFailure(recipient, problem),
     });
     return {
@@ -104,7 +104,7 @@ export class Callbacks {
     recipients: readonly string[],
     signal?: AbortSignal,
   ): Promise<boolean> {
-    const { redis, waitForRedis, successorOf } = this.options;
+    const { redis, waitForRedis, deriveSuccessorKey } = this.options;
     this.needJob();
     const keys = { task: redis.keys.task(task.queueId, task.key) };
     const run = (successor?: string) =>
@@ -113,7 +113,7 @@ export class Callbacks {
       const reply = await run();
       if (reply[0] !== 'delegated') return reply;
       const [, delegatedTo, firstSeen] = reply;
-      return await run(await successorOf(task, delegatedTo, firstSeen));
+      return await run(await deriveSuccessorKey(task, delegatedTo, firstSeen));
     }, signal);
     if (kind !== 'registered') return false;
     for (const to of rejected) await this.giveUp(to, 'dropped', TOO_MANY_SENDERS, signal);
@@ -180,7 +180,7 @@ export class Callbacks {
     this.logFailure(recipient, problem);
   }
 
-  private async requestOf(callback: DueCallback): Promise<CallbackRequest> {
+  private async buildRequest(callback: DueCallback): Promise<CallbackRequest> {
     const { options } = this;
     // Extend the result payload's TTL to cover all retries of this callback. The current TTL may be too short if the
     // callback was requested by a duplicate message after the task ended.

@@ -16,7 +16,7 @@ export interface CallbackSenderOptions {
    * Builds the HTTP request for a callback. Undefined if no allowlist of callback URLs is configured. `CallbackSender`
    * then sends nothing, and only enforces the age and memory limits on pending callbacks.
    */
-  readonly requestOf: ((callback: DueCallback) => Promise<CallbackRequest>) | undefined;
+  readonly buildRequest: ((callback: DueCallback) => Promise<CallbackRequest>) | undefined;
   readonly emit: EmitEvent;
   onGivenUp(recipient: string, problem: string): void;
 }
@@ -40,13 +40,13 @@ export class CallbackSender {
 
   /** Starts sending the due callbacks, and returns the time in ms until the next callback is due. */
   async sendDue(job: JobContext): Promise<number> {
-    const { requestOf, emit, onGivenUp } = this.options;
+    const { buildRequest, emit, onGivenUp } = this.options;
     while (!job.signal.aborted) {
-      const taken = await this.pending.take(requestOf ? BATCH : 0);
+      const taken = await this.pending.take(buildRequest ? BATCH : 0);
       if (!taken.isIntact && this.lastCount > 0) emit('callbacks_lost', { count: this.lastCount });
       this.lastCount = taken.count;
-      if (requestOf)
-        for (const leased of taken.leased) job.detach(this.send(leased, requestOf, job));
+      if (buildRequest)
+        for (const leased of taken.leased) job.detach(this.send(leased, buildRequest, job));
       if (taken.count === 0 && taken.nextMs > 0) break;
       const { failed, hasMore } = await this.pending.trim(taken.bytes);
       for (const [recipient, problem] of failed) onGivenUp(recipient, problem);
@@ -58,11 +58,11 @@ export class CallbackSender {
   /** Sends one callback. If the result cannot be recorded, the callback is resent when its lease expires. */
   private async send(
     leased: Leased,
-    requestOf: (callback: DueCallback) => Promise<CallbackRequest>,
+    buildRequest: (callback: DueCallback) => Promise<CallbackRequest>,
     job: JobContext,
   ): Promise<void> {
     const callback = JSON.parse(leased[1]) as DueCallback;
-    const request = await requestOf(callback);
+    const request = await buildRequest(callback);
     const attempt = request.kind === 'request' ? await this.attempt(request, job.signal) : request;
     const verdict = judge(attempt, currentTime() - Number(callback.ended), Math.random());
     const { next, problem, pauseMs } = verdict;

@@ -21,7 +21,7 @@ export interface DeadLetterQueue {
   readonly withRedis?: WithRedis | undefined;
   /**
    * Restricts operations to the dead letters that came from the task queue `source`. `withUnknown` also includes those
-   * whose task queue is not recorded. See `deadLettersOf`.
+   * whose task queue is not recorded. See `findDeadLetterQueue`.
    */
   readonly only?: { readonly source: string; readonly withUnknown: boolean } | undefined;
 }

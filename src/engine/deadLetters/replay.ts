@@ -23,8 +23,8 @@ import type { WithRedis } from '../../base/redis/client';
 import { type Signer, signerOf } from '../../base/redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/lookup/knownTasks';
 import { markReplayed } from '../tasks/lookup/replayed';
-import { queuesBehind, queuesIn, type RegisteredQueue } from '../queues/queues';
-import { isAwaited, replayChild } from '../groups/reopen';
+import { queuesBehind, readCurrentQueues, type RegisteredQueue } from '../queues/queues';
+import { isResultWanted, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import { deadChildOf, trusted } from './deadChild';
 import {
@@ -115,7 +115,7 @@ export async function replay(
   const swarm = await withRedis(async (redis) => ({
     signer: await signerOf(redis).ready(),
     sources: await queuesBehind(redis, queue.queue, vhost),
-    queues: new Map((await queuesIn(redis, vhost)).map((one) => [one.queue, one])),
+    queues: new Map((await readCurrentQueues(redis, vhost)).map((one) => [one.queue, one])),
     isDone: new KnownTasks(withRedis, vhost).isDone,
   }));
   return await new Replay({ ...queue, withRedis }, publisher, settings, swarm, control).run();
@@ -228,7 +228,7 @@ class Replay {
     this.counts.add(summary);
     if (await this.isSuperseded(delivery, summary)) this.superseded += 1;
     const { child } = deadChildOf(delivery, summary) ?? {};
-    if (child && !(await this.queue.withRedis((redis) => isAwaited(redis, child))))
+    if (child && !(await this.queue.withRedis((redis) => isResultWanted(redis, child))))
       this.progress.too_late += 1;
   }
 

@@ -1,7 +1,7 @@
 import { counted } from '../../base/core/format';
 import { deadQueueOf } from '../../base/domain/names';
 import { withRedisIfFast } from '../../base/redis/client';
-import { deadQueueBehind, queuesIn } from '../queues/queues';
+import { deadQueueBehind, readCurrentQueues } from '../queues/queues';
 import type { DeadLetterQueue, DeadLetterSummary } from './deadLetter';
 
 /* Several task queues can share a dead-letter queue. The task queue that a dead letter came from is its source. */
@@ -13,7 +13,7 @@ const UNKNOWN = '(unknown)';
 /** Returns the registered queues, or none if Redis is unavailable, because dead letters must stay readable then. */
 const knownQueues = async ({ broker, withRedis }: Servers) =>
   (withRedis &&
-    (await withRedisIfFast(withRedis, (redis) => queuesIn(redis, broker.vhost), 3000))) ??
+    (await withRedisIfFast(withRedis, (redis) => readCurrentQueues(redis, broker.vhost), 3000))) ??
   [];
 
 /**
@@ -21,7 +21,7 @@ const knownQueues = async ({ broker, withRedis }: Servers) =>
  *
  * @param deadQueue defaults to the dead-letter queue that the queue's trigger uses
  */
-export async function deadLettersOf(
+export async function findDeadLetterQueue(
   servers: Servers,
   queue: string,
   deadQueue?: string,

@@ -30,7 +30,7 @@ import {
   type ReadRequest,
 } from './request';
 import {
-  allowlistsOf,
+  readAllowlists,
   hasConversations,
   mayBeOvertaken,
   prepare,
@@ -265,17 +265,17 @@ class Dispatch {
       const round = (await this.work.round?.(index)) ?? 0;
       checkRound(round, this.settings.maxRounds);
       const asker = (await origin?.(index)) ?? this.ownOrigin;
-      const callbacks = await this.callbacksOf(prepared.request, index);
+      const callbacks = await this.checkCallbacks(prepared.request, index);
       const marks = {
         ...this.work.tenantMark?.(index, prepared.request),
-        sender: await this.senderOf(index),
+        sender: await this.identifySender(index),
       };
       return {
         ...prepared,
         round,
         callbacks,
         marks,
-        ...(await this.keysOf(prepared, asker, index)),
+        ...(await this.deriveKeys(prepared, asker, index)),
       };
     } catch (error) {
       return { ok: false, error };
@@ -283,28 +283,28 @@ class Dispatch {
   }
 
   /** Returns an item's callback recipients. @throws ValidationError when the callback URL is not allowed */
-  private async callbacksOf(request: ReadRequest, index: number): Promise<string[]> {
+  private async checkCallbacks(request: ReadRequest, index: number): Promise<string[]> {
     const callbackUrl = this.work.callbackUrl?.(index);
     if (callbackUrl === undefined) return [];
     const { withRedis } = this.context;
     if (!withRedis) throw noRedis('Callback URL', 'is set');
-    const { addresses } = await withRedis((redis) => allowlistsOf(redis, request));
+    const { addresses } = await withRedis((redis) => readAllowlists(redis, request));
     return [recipientOf(readCallbackUrl(callbackUrl, addresses), request.reference.task_id)];
   }
 
   /** Returns the value of `HEADER.sender`. */
-  private async senderOf(index: number): Promise<string | undefined> {
+  private async identifySender(index: number): Promise<string | undefined> {
     const { place: callSite = '', node = callSite, sender, countEarlier } = this.work;
     if (!sender) return undefined;
     // In a sub-workflow, the call site contains the execution ID, which a retry does not repeat.
     this.call ??= sha256(
-      countEarlier ? `${node} ${await this.numberOf('call', 0)}` : callSite,
+      countEarlier ? `${node} ${await this.takeNumber('call', 0)}` : callSite,
     ).slice(0, 8);
     return `${await sender(index)}:${this.call}`;
   }
 
   /** Without Redis, returns a value that no other call has: running a task twice is better than dropping it. */
-  private async numberOf(subject: string, index: number): Promise<number | string> {
+  private async takeNumber(subject: string, index: number): Promise<number | string> {
     const { countEarlier, place: callSite = '', redisWaitMs } = this.work;
     const withRedis = this.redisIfUp();
     const count = (redis: RedisClient) => Promise.resolve(countEarlier?.(redis, subject, index));
@@ -313,7 +313,7 @@ class Dispatch {
     return number ?? `${callSite} ${index}`;
   }
 
-  private async keysOf(
+  private async deriveKeys(
     { request, fingerprint }: Prepared,
     origin: Origin,
     index: number,
@@ -329,7 +329,7 @@ class Dispatch {
     const first = keyFor(origin === 'event' ? origin : { name: `${origin.name} ${node}` });
     const numbered = (number: number | string) =>
       number === 0 ? first : sha256(`${first} ${number}`);
-    if (this.work.spansCalls) return { key: numbered(await this.numberOf(first, index)) };
+    if (this.work.spansCalls) return { key: numbered(await this.takeNumber(first, index)) };
     let count = this.equal.get(first) ?? 0;
     let key: string;
     do {

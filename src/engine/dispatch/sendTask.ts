@@ -129,7 +129,7 @@ const readings = new WeakMap<
 >();
 
 /** Returns the settings of the triggers that may receive a message. For an exchange, that means all triggers. */
-export async function triggersFor(
+export async function findTriggers(
   redis: RedisClient,
   { exchange, routingKey }: Pick<ReadRequest, 'exchange' | 'routingKey'>,
   readingMs = READING_MS,
@@ -146,18 +146,18 @@ export async function triggersFor(
 
 /** Returns the lowest Max Message Size among the triggers that may receive a message. */
 async function maxMessageBytes(redis: RedisClient, request: ReadRequest): Promise<number> {
-  const triggers = await triggersFor(redis, request);
+  const triggers = await findTriggers(redis, request);
   const limits = triggers.map((one) => one?.message.maxBytes ?? DEFAULT_MAX_BYTES);
   return Math.min(DEFAULT_MAX_BYTES, ...limits);
 }
 
 /** Returns the combined callback allowlists of the triggers that may receive a message. */
-export async function allowlistsOf(
+export async function readAllowlists(
   redis: RedisClient,
   to: Pick<ReadRequest, 'exchange' | 'routingKey'>,
 ): Promise<Allowlists> {
   // Cache for only 200 ms, because a user may send a task right after publishing the trigger's workflow.
-  const triggers = await triggersFor(redis, to, 200);
+  const triggers = await findTriggers(redis, to, 200);
   return {
     addresses: triggers.flatMap((one) => one?.callbackUrls ?? []),
     clients: triggers.flatMap((one) => one?.callbackClients ?? []),
@@ -169,7 +169,7 @@ export async function hasConversations(
   redis: RedisClient,
   to: Pick<ReadRequest, 'exchange' | 'routingKey'>,
 ): Promise<boolean> {
-  return (await triggersFor(redis, to)).some((one) => one?.hasConversations);
+  return (await findTriggers(redis, to)).some((one) => one?.hasConversations);
 }
 
 /**
@@ -205,7 +205,7 @@ export async function sendTask(
 ): Promise<{ readonly messageId: string; readonly claim: string | undefined }> {
   const { settings, publisher, withRedis } = context;
   const { exchange, delayMs } = prepared.request;
-  const message = await messageFor(prepared, details, context);
+  const message = await buildMessage(prepared, details, context);
   const claims = claimsIn(message.headers);
   // Find the payload to delete if sending fails. If this task's data was stored in Redis, it is the last entry of
   // `claims`. Any other entry comes from the task's `ref` and must be kept, because other tasks may share it.
@@ -236,7 +236,7 @@ function isInNoQueue(error: unknown, exchange: string): boolean {
 }
 
 /** Builds a task's message, after storing any large data in Redis. */
-export async function messageFor(
+export async function buildMessage(
   prepared: Prepared,
   details: OwnDetails,
   { settings, withRedis, passOn }: Omit<SendingContext, 'publisher'>,

@@ -79,7 +79,7 @@ export function readChild(
 const CHUNK = 200;
 
 /** Key of the join task of a registered group. */
-export async function joinKeyOf(redis: RedisClient, group: string): Promise<string> {
+export async function findJoinKey(redis: RedisClient, group: string): Promise<string> {
   const { nonce = '' } = await readGroupRecord(redis, group, 'nonce');
   return joinKey({ group, nonce });
 }

@@ -3,7 +3,7 @@ import type { TaskName, WorkflowName } from '../../base/domain/task';
 import { MAX_TITLE, titleOf } from '../../base/domain/taskTitle';
 import type { RedisClient } from '../../base/redis/client';
 import { parseQueueId } from '../../base/redis/keys';
-import { type Prepared, triggersFor } from '../dispatch/sendTask';
+import { type Prepared, findTriggers } from '../dispatch/sendTask';
 
 /** The workflow, execution and node that started a fan-out, as shown in the dashboard. */
 export interface GroupSource {
@@ -48,7 +48,7 @@ export async function describeGroup(
   );
   const ofParent = parent ? [{ exchange: '', routingKey: parseQueueId(parent.queueId).queue }] : [];
   for (const route of [...ofParent, ...routes.values()]) {
-    const triggers = await triggersFor(redis, route);
+    const triggers = await findTriggers(redis, route);
     if (triggers.some((trigger) => trigger?.storesInput === false)) return description;
   }
   return { ...description, title: titleOf(titles.input), hasTitles: true };

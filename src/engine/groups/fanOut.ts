@@ -15,7 +15,7 @@ import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../../base/d
 import type { TaskTenant } from '../../base/domain/task';
 import { readSettings } from '../../base/core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
-import { messageFor, type Prepared } from '../dispatch/sendTask';
+import { buildMessage, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../../base/messages/encode';
 import type { JsonObject } from '../../base/core/json';
 import { isBlank, textIn } from '../../base/core/values/text';
@@ -24,7 +24,7 @@ import { withClient, type WithRedis } from '../../base/redis/client';
 import { passedOn, type PassOn } from '../../base/messages/grants';
 import {
   type ChildRequest,
-  joinKeyOf,
+  findJoinKey,
   publishChildren,
   type PublishedChildren,
   readChild,
@@ -213,7 +213,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         const key = `child-${group}-${nonce}-${index}`;
         const childMembership = { group, nonce, index, depth };
         const mark = tenantMark(inherited, child.request.reference.tenant, child.request.exchange);
-        return messageFor(
+        return buildMessage(
           child,
           { key, child: childMembership, parent: parent?.key, round, ...mark },
           {
@@ -230,7 +230,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       // existed, because the stored join task may lack recipients that were added since.
       const passed = messages ? callbacks : [];
       const successor = isSuccessor
-        ? { key: await joinKeyOf(redis, group), callbacks: passed }
+        ? { key: await findJoinKey(redis, group), callbacks: passed }
         : undefined;
       await delegate(redis, parent, outer || callbacks.length > 0 ? group : '', '', successor);
     }

@@ -124,7 +124,7 @@ export async function delegate(
  *
  * @param listed the `childGroups` field of the task record
  */
-export async function childGroupsOf(
+export async function readChildGroups(
   redis: RedisClient,
   { queueId, key }: TaskName,
   listed = '',

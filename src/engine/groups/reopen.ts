@@ -30,7 +30,7 @@ export interface DeadChild {
 type Position = Omit<GroupMembership, 'depth'>;
 
 /** Returns whether the parent would get the result if this dead-lettered child were replayed now. */
-export async function isAwaited(redis: RedisClient, child: Position): Promise<boolean> {
+export async function isResultWanted(redis: RedisClient, child: Position): Promise<boolean> {
   return await reopen(redis, child, { isMoved: false });
 }
 

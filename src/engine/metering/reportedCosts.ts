@@ -43,7 +43,7 @@ export async function bookReport(
   const olds = earlier ?? [];
   const before = amountsOf((name) => olds.reduce((sum, old) => sum + bookedAmounts(old)[name], 0));
   const tokens = report.input + report.output > 0 ? report : before;
-  const price = await priceOf(options, report, tokens);
+  const price = await findPrice(options, report, tokens);
   const [first] = olds;
   // A report that cannot be priced must not erase a cost that is already known.
   if (!price && first && before.unpriced === 0) {
@@ -90,7 +90,7 @@ function ledgersOf(call: Omit<PaidCall, 'used'>): string {
   return JSON.stringify([keys, swarm, workflow.id, tenant, budgets, day, provider, model]);
 }
 
-async function priceOf(
+async function findPrice(
   options: PricingOptions,
   { model, cost, requests }: CostReport,
   { input, cached, output }: Tokens,

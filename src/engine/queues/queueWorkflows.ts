@@ -53,7 +53,7 @@ export function workflowHeartbeatJob(
 }
 
 /** Returns the workflows that currently consume a queue. */
-export async function workflowsOf(redis: RedisClient, queueId: string): Promise<WorkflowName[]> {
+export async function readWorkflows(redis: RedisClient, queueId: string): Promise<WorkflowName[]> {
   const all = await redis.ask((client) => client.hgetall(redis.keys.workflows(queueId)));
   return Object.entries(all).map(([id, text]) => ({ id, name: text.replace(/^\d+ /, '') }));
 }
@@ -64,7 +64,7 @@ export async function workflowsConsuming(
   name: string,
 ): Promise<WorkflowName[]> {
   const named = (await registeredQueues(redis)).filter(({ queue }) => queue === name);
-  return (await Promise.all(named.map(({ queueId }) => workflowsOf(redis, queueId)))).flat();
+  return (await Promise.all(named.map(({ queueId }) => readWorkflows(redis, queueId)))).flat();
 }
 
 /** The timeout for reading a queue's workflows from Redis (`READ_LIMIT_MS`), and how long the result is cached. */
@@ -80,7 +80,7 @@ export async function otherWorkflows(
 ): Promise<WorkflowName[]> {
   let reading = readings.get(queueId);
   if (!reading || performance.now() - reading.at > READING_MS) {
-    const request = withRedis((redis) => workflowsOf(redis, queueId));
+    const request = withRedis((redis) => readWorkflows(redis, queueId));
     const late = () => new Error('Redis did not respond in time');
     const all = withTimeout(READ_LIMIT_MS, request, late).catch(() => []);
     reading = { at: performance.now(), all };

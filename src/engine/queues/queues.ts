@@ -230,7 +230,10 @@ export function queuesOfCluster<Q extends RegisteredQueue>(
 }
 
 /** Returns the current queues of a virtual host, sorted by name. */
-export async function queuesIn(redis: RedisClient, vhost: string): Promise<RegisteredQueue[]> {
+export async function readCurrentQueues(
+  redis: RedisClient,
+  vhost: string,
+): Promise<RegisteredQueue[]> {
   return currentQueues(await registeredQueues(redis))
     .filter((one) => one.vhost === vhost)
     .sort((one, other) => one.queue.localeCompare(other.queue));
@@ -316,7 +319,9 @@ export async function queuesBehind(
   dead: string,
   vhost: string,
 ): Promise<string[]> {
-  const known = (await queuesIn(redis, vhost)).filter((one) => deadQueueBehind(one) === dead);
+  const known = (await readCurrentQueues(redis, vhost)).filter(
+    (one) => deadQueueBehind(one) === dead,
+  );
   if (known.length > 0) return [...new Set(known.map(({ queue }) => queue))];
   const name = dead.replace(/\.dead$/, '');
   return deadQueueOf(name) === dead ? [name] : [];

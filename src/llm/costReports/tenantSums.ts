@@ -25,7 +25,7 @@ export async function sumTenants(
           most,
         )
       : undefined;
-  const sumOf = async (set: 'tenants' | 'unpricedTenants' | 'estimatedTenants') => {
+  const readSums = async (set: 'tenants' | 'unpricedTenants' | 'estimatedTenants') => {
     const sums = new Map<string, number>();
     for (const { [set]: key } of all) {
       const scores = names ? await readScores(redis, key, names) : await scanScores(redis, key);
@@ -34,9 +34,9 @@ export async function sumTenants(
     return sums;
   };
   const [costs, unpriced, estimated] = await Promise.all([
-    sumOf('tenants'),
-    sumOf('unpricedTenants'),
-    sumOf('estimatedTenants'),
+    readSums('tenants'),
+    readSums('unpricedTenants'),
+    readSums('estimatedTenants'),
   ]);
   return { costs, unpriced, estimated };
 }

@@ -155,7 +155,7 @@ async function reserve(
   day: string,
   id: string,
 ): Promise<Reply> {
-  const readLimits = () => withRedis((redis) => limitsOf(redis, request.budgets));
+  const readLimits = () => withRedis((redis) => prepareLimits(redis, request.budgets));
   for (;;) {
     const limits = await readLimits();
     const reply = await withRedis((redis) => runScript(redis, request, day, id, limits));
@@ -182,7 +182,7 @@ function reservedName({ name, task, swarm }: Budget): string {
 }
 
 /** Converts budgets to the arguments of `reserveBudgets.lua`, and reads what their tasks and swarms have spent. */
-async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise<Limit[]> {
+async function prepareLimits(redis: RedisClient, budgets: readonly Budget[]): Promise<Limit[]> {
   const all = budgets.map(async (budget): Promise<Limit> => {
     const { name, limit, isMonthly, task, swarm } = budget;
     const period = isMonthly ? 'month' : 'day';

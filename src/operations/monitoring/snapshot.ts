@@ -36,7 +36,7 @@ import {
 import { type QueueState, readQueueState } from '../../engine/queues/queueState';
 import { readOverflowQueues } from '../../engine/queues/overflowQueues';
 import { readStartFailures, type StartFailure } from '../../engine/queues/startFailures';
-import { workflowsOf } from '../../engine/queues/queueWorkflows';
+import { readWorkflows } from '../../engine/queues/queueWorkflows';
 import { readQueueMinutes } from './minutes';
 import { type MissingInternal, readMissingInternals } from './missingInternals';
 import { readResumeProblem, type ResumeProblem } from '../../engine/groups/resumeHealth';
@@ -440,7 +440,7 @@ async function readRedis(
 async function readQueue(redis: RedisClient, queueId: string) {
   const [counts, workflows, outage, holds, now, missing, lanes, paused, hour] = await Promise.all([
     readCounts(redis, redis.keys.counts(queueId)),
-    workflowsOf(redis, queueId),
+    readWorkflows(redis, queueId),
     readOutage(redis, queueId),
     readBudgetHolds(redis, queueId),
     readQueueState(redis, queueId),

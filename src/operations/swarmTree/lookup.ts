@@ -36,14 +36,14 @@ async function runningSwarms(redis: RedisClient, vhost: string): Promise<Map<str
 export const countRunningSwarms = async (redis: RedisClient, vhost: string): Promise<number> =>
   (await runningSwarms(redis, vhost)).size;
 
-/** Number of groups that `oldestGroupOf` tries at each end of a swarm's group list. */
+/** Number of groups that `findOldestGroup` tries at each end of a swarm's group list. */
 const TRIED_GROUPS = 5;
 
 /**
  * Returns a swarm's oldest unexpired group. To limit Redis reads, it tries only the oldest few groups and then, as a
  * fallback, the newest few groups. Returns undefined if all of those have expired.
  */
-async function oldestGroupOf(redis: RedisClient, swarm: string): Promise<GroupHead | undefined> {
+async function findOldestGroup(redis: RedisClient, swarm: string): Promise<GroupHead | undefined> {
   const { groups } = await readLedger(redis, swarm);
   for (const id of new Set([...groups.slice(0, TRIED_GROUPS), ...groups.slice(-TRIED_GROUPS)])) {
     const head = await readGroupHead(redis, id);
@@ -68,15 +68,15 @@ export async function listSwarms(scope: Scope, from: number, count: number): Pro
   ]);
   const ids = [...new Set([...running.keys(), ...recent.reverse()])];
   const expired = new Set<string>();
-  const groupOf = async (swarm: string) => {
+  const findGroup = async (swarm: string) => {
     if (running.has(swarm)) return running.get(swarm);
-    const head = await oldestGroupOf(redis, swarm);
+    const head = await findOldestGroup(redis, swarm);
     if (!head) expired.add(swarm);
     return head && isInVhost(head, vhost) ? head.group : undefined;
   };
   const found: { readonly group: string; readonly at: number }[] = [];
   for (let at = from; at < ids.length && found.length <= count; at += count + 1) {
-    const groups = await Promise.all(ids.slice(at, at + count + 1).map(groupOf));
+    const groups = await Promise.all(ids.slice(at, at + count + 1).map(findGroup));
     found.push(
       ...groups.flatMap((group, offset) => (group === undefined ? [] : { group, at: at + offset })),
     );
@@ -105,12 +105,12 @@ export async function swarmNames(
   withInput: boolean,
 ): Promise<Map<string, string>> {
   const names = new Map<string, string>();
-  const oldestOf = memoize((swarm: string) => oldestGroupOf(redis, swarm));
+  const findOldest = memoize((swarm: string) => findOldestGroup(redis, swarm));
   const readName = async (id: string) => {
     const head = await readGroupHead(redis, id);
     if (!head) return;
     const swarm = head.lineage?.swarm;
-    names.set(id, swarmName((swarm && (await oldestOf(swarm))) || head, withInput));
+    names.set(id, swarmName((swarm && (await findOldest(swarm))) || head, withInput));
   };
   await Promise.all([...new Set(groups)].map(readName));
   return names;

@@ -6,7 +6,11 @@ import { RejectedError } from '../../base/core/errors';
 import { shorten } from '../../base/core/text';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { type WithRedis, withRedisOf } from '../../base/redis/client';
-import { queuesIn, type RegisteredQueue, registeredQueue } from '../../engine/queues/queues';
+import {
+  readCurrentQueues,
+  type RegisteredQueue,
+  registeredQueue,
+} from '../../engine/queues/queues';
 import { Operator } from '../../operations/actions/operator';
 import { urlOf } from './forms';
 import { BareFrame, Frame, type Notice, type Screen } from './frame';
@@ -126,7 +130,7 @@ export class Dashboard {
 
   /** Returns the queues registered for this virtual host and key prefix, sorted by name. */
   async queues(): Promise<RegisteredQueue[]> {
-    return await this.withRedis((redis) => queuesIn(redis, this.broker.vhost));
+    return await this.withRedis((redis) => readCurrentQueues(redis, this.broker.vhost));
   }
 
   /**

@@ -103,7 +103,7 @@ export const LimitsCard: FC<{ owned: readonly Row[] }> = ({ owned }) => {
 
 /** Registers `GET /remove-limits`, which asks for confirmation, and `POST /remove-limits`. Both take `rate_limit`. */
 export function removeLimitsRoutes(app: App, dashboard: Dashboard): void {
-  const limitsOf = async (name: string) => {
+  const readLimitRows = async (name: string) => {
     const rows = await readOwners(dashboard, [{ name, title: name }]);
     if (rows.length > 0) return rows;
     throw new RejectedError('not_found', `Rate limit "${name}" has no limits to remove.`, RELOAD);
@@ -111,7 +111,7 @@ export function removeLimitsRoutes(app: App, dashboard: Dashboard): void {
 
   app.get('/remove-limits', dashboard.onlyIfAllowed, async (context) => {
     const { rate_limit: name = '' } = context.req.query();
-    const rows = await limitsOf(name);
+    const rows = await readLimitRows(name);
     const content = (
       <>
         <div class="card">
@@ -142,7 +142,7 @@ export function removeLimitsRoutes(app: App, dashboard: Dashboard): void {
 
   app.post('/remove-limits', dashboard.onlyIfAllowed, async (context) => {
     const { rate_limit: name = '' } = await readForm(context);
-    await limitsOf(name);
+    await readLimitRows(name);
     await removeLimits(dashboard.operatorOf(context), name);
     return dashboard.redirect(context, link('rate-limits', { name }), {
       text: `You removed the limits of "${modelOf(name)}".`,

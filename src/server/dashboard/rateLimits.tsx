@@ -28,7 +28,7 @@ export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
   app.get('/rate-limits', async (context) => {
     const query = context.req.query();
     const hours = hoursOf(query);
-    const status = await dashboard.watcher.statusOf('redis');
+    const status = await dashboard.watcher.requireStatus('redis');
     const { rateLimits, at } = status.snapshot;
     const screen = {
       title: 'Rate limits',

@@ -16,7 +16,7 @@ export const listParamsOf = ({ queue, text, tenant, error, order }: FormFields):
   order: order ? oneOf('order', order, ['asc', 'desc'] as const) : undefined,
 });
 
-export const queuesFor = async (
+export const findQueues = async (
   dashboard: Dashboard,
   { queue }: ListParams,
 ): Promise<RegisteredQueue[]> =>

@@ -54,7 +54,7 @@ export class Watcher {
    *
    * @throws UnavailableError if a server is unavailable, so that the screen shows an error instead of an empty list
    */
-  async statusOf(...servers: readonly ('redis' | 'rabbitmq')[]): Promise<Status> {
+  async requireStatus(...servers: readonly ('redis' | 'rabbitmq')[]): Promise<Status> {
     const status = await this.status();
     for (const source of servers.map((server) => status.snapshot.sources[server])) {
       if (source?.ok === false)

@@ -74,7 +74,7 @@ export class ApiKeys {
   }
 
   /** Returns the client that an `Authorization: Bearer` header identifies, or undefined if the API key is invalid. */
-  async clientOf(authorization = ''): Promise<Client | undefined> {
+  async authenticate(authorization = ''): Promise<Client | undefined> {
     const [, key = ''] = /^Bearer +(\S+)$/i.exec(authorization) ?? [];
     const hash = sha256(key);
     if (performance.now() - this.readAt > FRESH_MS) this.reading ??= this.readFiles();

@@ -8,7 +8,7 @@ import { decodeToken, encodeToken } from '../../base/messages/signature';
 import type { Json } from '../../base/core/json';
 import { countWaitingTasks } from '../../engine/dispatch/queueLength';
 import {
-  allowlistsOf,
+  readAllowlists,
   mayBeOvertaken,
   type SendingContext,
   sendTask,
@@ -117,7 +117,7 @@ export class Intake {
     publisher.assertReady();
     const signer = await signerOf(redis).ready();
     const allowlists = tasks.some(callbackIn)
-      ? await allowlistsOf(redis, { exchange: '', routingKey: queue })
+      ? await readAllowlists(redis, { exchange: '', routingKey: queue })
       : { addresses: [] };
     const prepared: PreparedTask[] = [];
     for (const [index, task] of tasks.entries()) {

@@ -79,7 +79,7 @@ export function intakeRoutes(
     '/tasks/:queue',
     async (context, next) => {
       const queue = context.req.param('queue');
-      const client = await keys.clientOf(context.req.header('authorization'));
+      const client = await keys.authenticate(context.req.header('authorization'));
       if (!client) return unauthorized(context);
       if (!Object.hasOwn(settings.queues, queue)) {
         return context.json({ error: 'not_found', message: 'Queue not found.' }, 404);
@@ -112,7 +112,7 @@ export function intakeRoutes(
       const body = await context.req.arrayBuffer();
       const { name: client, tenant } = context.get('client');
       // Authenticate again, because the API key may have been revoked during a slow upload.
-      const current = await keys.clientOf(context.req.header('authorization'));
+      const current = await keys.authenticate(context.req.header('authorization'));
       if (current?.name !== client) return unauthorized(context);
       const request = {
         queue: context.req.param('queue'),
@@ -143,7 +143,7 @@ export function intakeRoutes(
   });
 
   app.get('/openapi.json', async (context) => {
-    const client = await keys.clientOf(context.req.header('authorization'));
+    const client = await keys.authenticate(context.req.header('authorization'));
     context.header('vary', 'authorization');
     return context.json(openApi(settings, client?.queues ?? [], client?.tenant));
   });

@@ -2,7 +2,7 @@ import { UnavailableError } from '../../../src/base/core/errors';
 import { recordCosts } from '../../../src/llm/spending/recordCosts';
 import { costOfSwarm, swarmOfTask } from '../../../src/llm/spending/swarmLedger';
 import type { GroupOptions } from '../../../src/base/domain/groups';
-import { joinKeyOf } from '../../../src/engine/groups/children';
+import { findJoinKey } from '../../../src/engine/groups/children';
 import { fanOut } from '../../../src/engine/groups/fanOut';
 import { getChildren, getGroup } from '../../../src/engine/groups/get';
 import type { CheckingPublisher } from '../../../src/base/rabbitmq/bulkPublishing';
@@ -147,7 +147,7 @@ export class SwarmSimulation extends Simulation {
     for (const group of this.groups.keys()) {
       if ((await getGroup(this.redis, group)).state === 'unknown') continue;
       const children = await getChildren(this.redis, group, 0, 10);
-      keys.push(...children.map(({ key }) => key), await joinKeyOf(this.redis, group));
+      keys.push(...children.map(({ key }) => key), await findJoinKey(this.redis, group));
     }
     const begun = new Set(this.runs.map(({ token }) => token.key));
     return keys.filter((key) => this.isCanceled(key) && !begun.has(key));

@@ -101,7 +101,7 @@ export function newCallback(
         const nth = asked.push(one);
         return await answer(one, nth, () => grant(nth));
       },
-      limitsOf: async () => undefined,
+      readConfiguredLimits: async () => undefined,
     },
     optionsAt: async () => ({
       ...{ rateLimit: 'b', initialLimits: undefined, maxMs: 1000, tenant: '', learn: 'w:Model' },

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
-  deadLettersOf,
+  findDeadLetterQueue,
   type DeadLetterTarget,
   deadQueueOf,
   describeLeftAlone,
@@ -10,7 +10,7 @@ import {
   type Operator,
   ValidationError,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../lib/forms/credentials';
+import { readBrokerSettings } from '../../../lib/forms/credentials';
 import type { FieldLabels } from '../../../lib/forms/errors';
 import { field, type Form, type FormValues, shownIf } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
@@ -116,15 +116,15 @@ export function deadQueueOperation<F extends Form, O extends Form>(
   const labels = { ...LABELS, limit: isChange ? 'Max Dead Letters' : 'Limit' };
   const prepare = async (context: IExecuteFunctions) => {
     const { values, reach, operator } = new OperationContext(context, fields);
-    const broker = await brokerOf(context);
+    const broker = await readBrokerSettings(context);
     const withRedis = await redisIfChosen(context);
     const ofTask = await reach.taskLimits();
     const known = new Set<string>();
     const { selectsSourceQueue } = behaviourOf(context.getNode());
     const lookUp = memoize((queue: string, dead: string | undefined) =>
-      deadLettersOf({ broker, withRedis }, queue, dead),
+      findDeadLetterQueue({ broker, withRedis }, queue, dead),
     );
-    const sourceOf = async ({ queue, options }: CommonValues): Promise<Target['source']> => {
+    const findSource = async ({ queue, options }: CommonValues): Promise<Target['source']> => {
       const dead =
         options.deadQueue ?? (selectsSourceQueue ? undefined : queue && deadQueueOf(queue));
       const isForAll = options.allSources === true || !(alwaysSelectsSource ?? selectsSourceQueue);
@@ -139,7 +139,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
     };
     return async (index: number) => {
       const item = values(index) as FormValues<F> & CommonValues & { options: FormValues<O> };
-      const source = await sourceOf(item);
+      const source = await findSource(item);
       const isRepeat = (options: object) => {
         const request = JSON.stringify([source.queue, source.only, options]);
         const isKnown = known.has(request);

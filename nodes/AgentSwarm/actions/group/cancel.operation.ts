@@ -2,7 +2,7 @@ import { cancelGroupAs } from '../../../../src/internal';
 import { field } from '../../../lib/forms/fields';
 import { passThroughOperation } from '../../operation';
 import { reachOption } from '../../reach';
-import { reportStop, stopOf } from '../../stop';
+import { reportStop, readStop } from '../../stop';
 import { groupIdField, requireGroupId } from './fields';
 
 export const cancelGroupOperation = passThroughOperation({
@@ -38,7 +38,7 @@ export const cancelGroupOperation = passThroughOperation({
       const { groupId, stopExecution: stop } = values(index);
       const group = await requireGroupId(context, groupId);
       await reach.check({ kind: 'group', name: group });
-      const result = await cancelGroupAs(operator, group, await stopOf(context, stop));
+      const result = await cancelGroupAs(operator, group, await readStop(context, stop));
       return { group_id: group, recorded: result.canceled, ...reportStop(context, result.stop) };
     };
   },

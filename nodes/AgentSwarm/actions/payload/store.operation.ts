@@ -60,7 +60,7 @@ export const storePayloadOperation = itemOperation({
       const { content, payload: json, binaryField, options } = values(index);
       const payload: Payload =
         content === 'file'
-          ? await fileOf(context, index, binaryField)
+          ? await readFilePayload(context, index, binaryField)
           : { kind: 'json', value: json as Json };
       const ttlMs = toMs(options.ttlHours, HOUR_MS);
       const stored = payload.kind === 'json' ? payload.value : payload.bytes;
@@ -96,7 +96,7 @@ function hintAtOthers(context: IExecuteFunctions): void {
   });
 }
 
-async function fileOf(
+async function readFilePayload(
   context: IExecuteFunctions,
   index: number,
   field: string | undefined,

@@ -1,6 +1,6 @@
 import { cancelAllAs, memoize, queueIdOfQueue, ValidationError } from '../../../../src/internal';
 import { readSender } from '../../../lib/executions/calls';
-import { brokerOf } from '../../../lib/forms/credentials';
+import { readBrokerSettings } from '../../../lib/forms/credentials';
 import { field } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { queueField, vhostField } from '../../../lib/forms/queueFields';
@@ -34,7 +34,7 @@ export const cancelAllOperation = itemOperation({
   },
   async prepare({ context, values, operator, finder }, withRedis) {
     // Before node version 3, the form has no RabbitMQ credential for this resource.
-    const broker = await brokerOf(context).catch(() => undefined);
+    const broker = await readBrokerSettings(context).catch(() => undefined);
     const by = await readSender(context, finder)(0);
     const cancelOnce = memoize(
       async (

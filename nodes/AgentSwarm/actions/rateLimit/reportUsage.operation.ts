@@ -123,7 +123,7 @@ export const reportUsageOperation = itemOperation({
      * Returns the delivery token of the item's task, so that the usage is charged to that task's rate limit
      * reservation. Returns undefined if the item has no task or this is a test run.
      */
-    const taskOf = async (index: number) => {
+    const findTask = async (index: number) => {
       const delivery = await finder.find(index, undefined).catch(() => undefined);
       return delivery === undefined || isTest(context) ? undefined : liveTokenOf(delivery);
     };
@@ -157,7 +157,7 @@ export const reportUsageOperation = itemOperation({
             'Choose the same rate limit as in Wait for Capacity.',
           );
         }
-        const task = charge ? undefined : await taskOf(index);
+        const task = charge ? undefined : await findTask(index);
         const result = await reportUsage(rateLimits, rateLimit, used, { charge, task });
         if (result === 'none') throw noRateLimit(rateLimit);
         return { json: { rate_limit: rateLimit, result, ...costs } };

@@ -14,7 +14,7 @@ import { field } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { passThroughOperation } from '../../operation';
-import { reportStop, stopOf } from '../../stop';
+import { reportStop, readStop } from '../../stop';
 import { readCancelTarget, targetFields, targetOptions } from './target';
 
 /** Node version 1 does not have this field, and behaves as if it were off. */
@@ -71,7 +71,7 @@ export const cancelOperation = passThroughOperation({
       if (task === 'test') return { recorded: false, state: null, test: true };
       const name = 'kinds' in task ? withCaller(task, index) : undefined;
       const entered = name?.sent ? undefined : name;
-      const stop = await stopOf(context, run.values(index).stopExecution);
+      const stop = await readStop(context, run.values(index).stopExecution);
       const result = await cancelOneTask(operator, name ?? task, stop, {
         by: await senderOf(index),
         cancelsAhead: !cancelsWhatWasSent,

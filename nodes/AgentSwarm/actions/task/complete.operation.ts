@@ -7,7 +7,7 @@ import {
   type Json,
   reportOutcomeWithRetry,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../lib/executions/deliveryFinder';
+import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
 import { beforeExecutionEnd, endOf } from '../../../lib/executions/executionEnd';
 import { refusalsIn, refuseResult } from '../../../lib/executions/refusedResults';
 import { flowContextOf } from '../../../lib/n8nInternals/otherExecutions/executionRecord';
@@ -80,7 +80,7 @@ export const completeOperation = outcomeOperation({
       ? otherResultsWatcher(context)
       : undefined;
     const refuse = async (delivery: string, error: unknown) => {
-      const token = await tokenIn(context, delivery, withRedis);
+      const token = await verifyTokenForChange(context, delivery, withRedis);
       if (token.test) return;
       const refusal = refuseResult(context, delivery, error);
       const failure = { ...refusal.error, execution: context.getExecutionId() };

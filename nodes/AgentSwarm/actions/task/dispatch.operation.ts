@@ -23,7 +23,7 @@ import {
   withCounts,
   withPublisher,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../lib/forms/credentials';
+import { readBrokerSettings } from '../../../lib/forms/credentials';
 import {
   field,
   type FormValues,
@@ -272,7 +272,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const traceparent = readTrace(parameters, finder);
   const readRoundOf = readRound(context, finder);
   let highest = 0;
-  const broker = await brokerOf(context);
+  const broker = await readBrokerSettings(context);
   const withRedis = await redisIfChosen(context);
   const reach = withRedis && run.reach;
   const checkRef = await reach?.refs();

@@ -9,13 +9,13 @@ import {
   withPublisher,
 } from '../../../../src/internal';
 import {
-  callsOf,
+  readCalls,
   countEarlier,
   isSubWorkflow,
   outermostExecution,
 } from '../../../lib/executions/calls';
 import { originOfExecution, callSiteOf } from '../../../lib/executions/origin';
-import { brokerOf } from '../../../lib/forms/credentials';
+import { readBrokerSettings } from '../../../lib/forms/credentials';
 import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
@@ -69,7 +69,7 @@ async function describeUnsent(
 }
 
 /** Returns what tells a group from the node's other groups, and from those of other nodes. */
-async function identityOf(
+async function identifyGroup(
   context: IExecuteFunctions,
   { groupId, parent, withRedis }: PlannedGroup['work'],
   nth: number,
@@ -87,7 +87,7 @@ async function identityOf(
     place: callSite,
     groupId: isScoped ? groupIdIn(context.getWorkflow().id ?? '', groupId) : groupId,
     site: {
-      workflows: (await callsOf(context)).workflows,
+      workflows: (await readCalls(context)).workflows,
       node: node.id,
       execution: await outermostExecution(context),
       call: `${callSiteOf(context)} ${nth}`,
@@ -112,8 +112,8 @@ function sender(
       token || joinQueue === undefined
         ? undefined
         : await work.withRedis((redis) => queueIdOfQueue(redis, joinQueue));
-    const identity = await identityOf(context, work, nth);
-    const group = await withPublisher(await brokerOf(context), (publisher) =>
+    const identity = await identifyGroup(context, work, nth);
+    const group = await withPublisher(await readBrokerSettings(context), (publisher) =>
       fanOut({
         ...work,
         publisher,

@@ -9,11 +9,11 @@ import {
   MINUTE_MS,
   splitList,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../lib/executions/deliveryFinder';
-import { groupSourceOf } from '../../../lib/executions/groupSource';
+import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
+import { readGroupSource } from '../../../lib/executions/groupSource';
 import { readTrace } from '../../../lib/executions/origin';
 import { keepSamples } from '../../../lib/executions/samples';
-import { rootExecutionOf, swarmLimitOf } from '../../../lib/executions/swarm';
+import { findRootExecution, swarmLimitOf } from '../../../lib/executions/swarm';
 import {
   type Field,
   type Form,
@@ -121,7 +121,7 @@ export async function planGroups(
 ): Promise<GroupOrItems<PlannedGroup>[]> {
   const { context } = run;
   const read = groupReader(run, form);
-  const batches = await batchesOf(run);
+  const batches = await readBatches(run);
   const plan = async (batch: Batch): Promise<PlannedGroup> => {
     const group = { ...batch, ...(await read(batch)) };
     // Skip the check if there is only one group, because `fanOut` validates it before sending anything.
@@ -163,7 +163,7 @@ const isOfList = ({ parameters }: GroupRun): boolean =>
  * Splits the input items into batches, in input order. An item whose parent task cannot be determined yields an error
  * item instead.
  */
-async function batchesOf(run: GroupRun): Promise<GroupOrItems<Batch>[]> {
+async function readBatches(run: GroupRun): Promise<GroupOrItems<Batch>[]> {
   const { context, parameters, finder } = run;
   const isList = isOfList(run);
   const given = parameters.text('options.delivery', taskField.delivery.displayName);
@@ -213,7 +213,8 @@ function groupReader(run: GroupRun, form: Form) {
   return async ({ items, delivery }: Batch) => {
     const [first = 0] = items;
     const withRedis = await requireRedis(context);
-    const token = delivery === undefined ? undefined : await tokenIn(context, delivery, withRedis);
+    const token =
+      delivery === undefined ? undefined : await verifyTokenForChange(context, delivery, withRedis);
     const children = childrenOf(items);
     const reach = new Reach(context);
     const checkRef = await reach.refs();
@@ -227,8 +228,8 @@ function groupReader(run: GroupRun, form: Form) {
       request: (index: number) => children[index] as ChildRequest,
       withRedis,
       passOn: reach.passOn,
-      rootExecution: token?.test === false ? undefined : await rootExecutionOf(context),
-      source: await groupSourceOf(context, finder, task?.json),
+      rootExecution: token?.test === false ? undefined : await findRootExecution(context),
+      source: await readGroupSource(context, finder, task?.json),
       swarmLimit: swarmLimitOf(context, first),
       parent: token?.test === false ? token : undefined,
       tenant: typeof task?.json.tenant === 'string' ? task.json.tenant : undefined,

@@ -8,7 +8,7 @@ import {
   ValidationError,
   withPublisher,
 } from '../../../../src/internal';
-import { brokerOf } from '../../../lib/forms/credentials';
+import { readBrokerSettings } from '../../../lib/forms/credentials';
 import { field } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
 import { readTrace } from '../../../lib/executions/origin';
@@ -64,7 +64,7 @@ export const handOffOperation = taskOperation({
    * values.
    */
   async read({ parameters, values, context, finder, reach }) {
-    const broker = await brokerOf(context);
+    const broker = await readBrokerSettings(context);
     const traceparent = readTrace(parameters, finder);
     const watchFile = fileWatcher(context, 'Data');
     return (index, delivery) => {

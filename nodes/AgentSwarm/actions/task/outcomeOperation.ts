@@ -7,7 +7,7 @@ import {
   reportOutcomeWithRetry,
   type WithRedis,
 } from '../../../../src/internal';
-import { tokenIn } from '../../../lib/executions/deliveryFinder';
+import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
 import { field, type Form } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { fromAi } from '../../../lib/forms/toolFields';
@@ -76,7 +76,7 @@ export function taskOperation<F extends Form, O extends Form, T>(
       return async (index) => {
         const delivery = await finder.find(index, given(index));
         const value = await read(index, delivery);
-        const token = await tokenIn(context, delivery, withRedis);
+        const token = await verifyTokenForChange(context, delivery, withRedis);
         if (token.test) return { ...operation.preview(value), test: true };
         return await getOrInsert(reports, delivery, () =>
           operation.report(withRedis, token, value, context.getExecutionCancelSignal(), warn),

@@ -15,7 +15,7 @@ import {
   ValidationError,
   type WithRedis,
 } from '../../../../src/internal';
-import { genuineToken, tokenIn } from '../../../lib/executions/deliveryFinder';
+import { verifyToken, verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
 import { queueField, vhostField } from '../../../lib/forms/queueFields';
 import { behaviourOf } from '../../../lib/forms/versions';
@@ -106,10 +106,10 @@ export function readTarget(
   withRedis: WithRedis,
   access: 'read' | 'change',
 ): ForItem<TargetTask | 'test'> {
-  const queueIdOf = queueIds(withRedis);
+  const findQueueId = queueIds(withRedis);
   const find = (query: NameQuery) => withRedis((redis) => locate(redis, query));
   const isChange = access === 'change';
-  const verifyToken = isChange ? tokenIn : genuineToken;
+  const verify = isChange ? verifyTokenForChange : verifyToken;
   const previous = readPrevious(context, withRedis, isChange);
   return async (index) => {
     const { task, queue, key, options } = values(index);
@@ -120,7 +120,7 @@ export function readTarget(
       const item = (name: string) => ({ kind: 'task', name, queue }) as const;
       const { kinds, scope } = interpretName(...nameOptions(context, options));
       const ids = kinds.filter((kind) => kind !== 'key');
-      const named = async () => ({ key, queueId: await queueIdOf(queue, options.vhost) });
+      const named = async () => ({ key, queueId: await findQueueId(queue, options.vhost) });
       const mayReach = await reach.limits();
       if (mayReach) {
         const isOwn = (name: string) => mayReach(item(name));
@@ -144,7 +144,7 @@ export function readTarget(
         'Choose By Key and enter the queue and the key that Task: Dispatch returned, or add the Delivery option.',
       );
     });
-    const token = await verifyToken(context, delivery, withRedis);
+    const token = await verify(context, delivery, withRedis);
     return token.test ? 'test' : await find({ ...token, scope: { match: 'delivery' } });
   };
 }
@@ -161,7 +161,7 @@ export function readCancelTarget(
 ): ForItem<TargetTask | CancelQuery | 'test'> {
   const { context, values, reach } = run;
   const target = readTarget(run, withRedis, 'change');
-  const [queueIdOf, previous, sentTasks] = [
+  const [findQueueId, previous, sentTasks] = [
     queueIds(withRedis),
     previousTaskReader(context),
     new SentTasks(),
@@ -170,7 +170,7 @@ export function readCancelTarget(
   return async (index) => {
     const { task, queue, key, options } = values(index);
     if (task === 'key' && queue !== undefined && key !== undefined && !(await reach.limits())) {
-      const queueId = await queueIdOf(queue, options.vhost);
+      const queueId = await findQueueId(queue, options.vhost);
       return { queueId, key, ...interpretCancelName(...nameOptions(context, options)) };
     }
     const given = task === 'input' && cancelsWhatWasSent ? previous(index) : undefined;

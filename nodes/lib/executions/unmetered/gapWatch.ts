@@ -6,7 +6,7 @@ import {
   MAX_UNMETERED,
   type WithRedis,
 } from '../../../../src/internal';
-import { callersOf } from '../../n8nInternals/otherExecutions/executionRecord';
+import { readCallers } from '../../n8nInternals/otherExecutions/executionRecord';
 import { deletedExecutions } from '../../n8nInternals/otherExecutions/savedExecution';
 import type {
   ObservedExecution,
@@ -84,7 +84,7 @@ export class GapWatch {
     // Wait node. n8n has not yet saved which of their nodes ran. Report every node that could have made an AI
     // request.
     this.read(async () => {
-      for await (const { flow } of callersOf(parentContext(context))) {
+      for await (const { flow } of readCallers(parentContext(context))) {
         this.unobservable.push(...((flow[FINDINGS] as UnmeteredFindings | undefined)?.ahead ?? []));
       }
     });

@@ -9,14 +9,14 @@ import {
   withRedisOf,
   withTimeout,
 } from '../../../../src/internal';
-import { redisOf, selectedRedisCredential } from '../../forms/credentials';
+import { readRedisSettings, selectedRedisCredential } from '../../forms/credentials';
 import { budgetTimeZone } from '../../forms/timeZone';
 import { behaviourOf } from '../../forms/versions';
 import { reportMissing } from '../../n8nInternals/access/report';
 import {
   callerIn,
   type ExecutionRecord,
-  firstCallerOf,
+  readFirstCaller,
   flowContextOf,
 } from '../../n8nInternals/otherExecutions/executionRecord';
 import {
@@ -158,7 +158,7 @@ function startWatch(
   } satisfies UnmeteredFindings) as UnmeteredFindings;
   const readTasks = async (): Promise<LiveToken[]> => {
     if (!hasTasks) return [];
-    const first = mode === 'integrated' ? await firstCallerOf(main) : callerIn('', record);
+    const first = mode === 'integrated' ? await readFirstCaller(main) : callerIn('', record);
     return tasksIn(items ?? first?.startItems() ?? []);
   };
   const start: WorkflowPart = items
@@ -231,7 +231,7 @@ class Watch {
   ): Promise<void> {
     if (redis || selectedRedisCredential(context)) {
       let settings = redis;
-      this.readRedis ??= async () => await (settings ??= redisOf(context));
+      this.readRedis ??= async () => await (settings ??= readRedisSettings(context));
     }
     const key = executionKey(context) ?? {};
     if (!this.joined.has(key)) this.follow(context);

@@ -148,7 +148,7 @@ export class HttpRun {
     let last: HttpAttempt | undefined;
     let isDelivered = false;
     try {
-      const { meter, requests } = await this.payerOf(call.itemIndex);
+      const { meter, requests } = await this.findPayer(call.itemIndex);
       const credential = await call.readCredential();
       const ofProvider = isProviderCredential(credentialType ?? '') ? credential : undefined;
       const target = { api, url, options, credentialType, credential: ofProvider ?? {} };
@@ -180,7 +180,7 @@ export class HttpRun {
     }
   }
 
-  private payerOf(itemIndex: number | undefined): Promise<Payer> {
+  private findPayer(itemIndex: number | undefined): Promise<Payer> {
     // In a batch, use the item index to find the task to charge. That does not work in an AI agent's tool, whose only
     // input item is the tool call itself.
     const isTraced = this.meter.plan.tasks.length > 1 && !TOOL.test(this.context.getNode().type);

@@ -57,14 +57,14 @@ export class CostReports {
   ) {
     this.origin = new ReportOrigin(context);
     this.tally = meterOf(context)?.hints.tallyOf(context, context.getNode().name);
-    this.ofAllItems = this.tasksOf();
+    this.ofAllItems = this.findReportedTasks();
   }
 
   /** Records an item's cost once, also if the node fails afterwards and runs again with all its items. */
   async book(index: number, report: CostReport, provider?: string): Promise<BookedReport> {
     const { context, origin } = this;
     const common = await this.ofAllItems;
-    const tasks = common.batch ? await this.tasksOf(index) : common;
+    const tasks = common.batch ? await this.findReportedTasks(index) : common;
     const note = this.noteOf(index);
     const claimed = note.recorded ? undefined : origin.claim(report, tasks.tasks);
     // A report that replaces a metered cost is charged to the same tenant. That is not always the task's tenant,
@@ -127,9 +127,9 @@ export class CostReports {
     }
   }
 
-  private tasksOf(index?: number): Promise<CallTasks> {
+  private findReportedTasks(index?: number): Promise<CallTasks> {
     const { context } = this;
-    return meterOf(context)?.tasksOf(context, index) ?? tasksOfCall(context, index);
+    return meterOf(context)?.findTasks(context, index) ?? tasksOfCall(context, index);
   }
 
   private sourceOf(itemIndex: number, tasks: CallTasks, paidBy?: string): MoneySource {

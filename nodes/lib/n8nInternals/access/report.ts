@@ -7,7 +7,7 @@ import {
   type RedisSettings,
   withRedis,
 } from '../../../../src/internal';
-import { redisOf, selectedRedisCredential } from '../../forms/credentials';
+import { readRedisSettings, selectedRedisCredential } from '../../forms/credentials';
 import { type InternalId, INTERNALS } from './catalog';
 import { n8nVersion } from './environment';
 
@@ -51,7 +51,7 @@ export function reportMissing(context: ReportContext, id: InternalId): void {
 async function publish(context: ReportContext, isNew: boolean): Promise<void> {
   const credential = selectedRedisCredential(context)?.id ?? '';
   // Re-read the credential each time, so that the periodic writes to Redis pick up a rotated password.
-  const settings = await redisOf(context);
+  const settings = await readRedisSettings(context);
   const isKnown = servers.has(credential);
   servers.set(credential, settings);
   renewal ??= setInterval(renew, MISSING_INTERNALS_RENEWAL_MS).unref();

@@ -153,7 +153,7 @@ export const MAX_CALLERS = 10;
  * the workflow's save settings. Iteration stops at a caller without a record, such as a test run or an execution that
  * has already ended.
  */
-export async function* callersOf(
+export async function* readCallers(
   context: Pick<IExecuteFunctions, 'getExecutionContext' | 'getExecutionDataById'>,
 ): AsyncGenerator<Caller> {
   let id = context.getExecutionContext?.()?.parentExecutionId;
@@ -175,11 +175,11 @@ export const callingWorkflow = (context: object): string | undefined =>
   undeclared(context).runExecutionData?.parentExecution?.workflowId;
 
 /** Returns the top-level caller of this sub-workflow. */
-export async function firstCallerOf(
-  context: Parameters<typeof callersOf>[0],
+export async function readFirstCaller(
+  context: Parameters<typeof readCallers>[0],
 ): Promise<Caller | undefined> {
   let first: Caller | undefined;
-  for await (const caller of callersOf(context)) first = caller;
+  for await (const caller of readCallers(context)) first = caller;
   return first;
 }
 

@@ -32,7 +32,7 @@ import { isTimerArmed } from './resumeTimer';
  * reach a running execution, for which n8n logs an error. Before n8n 2.14, it could also resume an unrelated execution
  * with the same ID.
  */
-export async function readinessOf(
+export async function checkReadiness(
   context: ITriggerFunctions,
   waiting: WaitingExecution,
 ): Promise<Readiness> {

@@ -78,7 +78,7 @@ export const runningWorkflow = (context: object): IWorkflowBase | undefined =>
   additionalData(context).hooks?.workflowData;
 
 /** Returns the ID of the project that owns the running workflow, if n8n knows it. n8n 2.0 does not pass it to nodes. */
-export async function projectOf(context: IExecuteFunctions): Promise<string | undefined> {
+export async function readProjectId(context: IExecuteFunctions): Promise<string | undefined> {
   const { projectId } = additionalData(context);
   const { id } = context.getWorkflow();
   if (projectId || !id) return projectId;

@@ -204,7 +204,7 @@ export class Driver implements Backlog {
   /** Ends the waits of the deliveries that a cancellation covers. */
   async dropCanceled(tickets = this.scheduler.unleased): Promise<void> {
     const review = async (entry: Ticket) => {
-      const verdict = await this.options.cancelCheck.verdictOf(entry.task);
+      const verdict = await this.options.cancelCheck.readBatched(entry.task);
       if (verdict?.covers) this.step({ kind: 'canceled', entry });
     };
     await Promise.all(tickets.map(review));

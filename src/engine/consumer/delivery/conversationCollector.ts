@@ -234,11 +234,11 @@ export class ConversationCollector {
     const { redis, queueId, ids, mailboxes, cancelCheck } = this.options;
     const { task, name } = message;
     await ids.addMessage(task, name);
-    const found = await mailboxes.collect(message, copyMs, await cancelCheck.verdictOf(task));
+    const found = await mailboxes.collect(message, copyMs, await cancelCheck.readBatched(task));
     if (found.kind === 'task' || found.kind === 'full') return found;
     // Check again whether the message was cancelled. A Task: Cancel that ran after the first check, but before the
     // message was stored, would have found nothing to cancel.
-    const date = await cancelCheck.verdictOf(task);
+    const date = await cancelCheck.readBatched(task);
     if (!date?.covers) return found;
     // The same message may have been sent again after the Cancel, and have arrived first.
     const { sentAt = 0 } = (await readMessage(redis, queueId, name)) ?? {};

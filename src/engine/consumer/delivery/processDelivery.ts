@@ -156,7 +156,7 @@ async function processLeased(
     }
     if (refusal) return await settlement.settle(leased, refusal, ack);
     // A Cancel may have come since the lease was requested. The next request then ends the task.
-    const check = () => ctx.cancelCheck.verdictOf(task);
+    const check = () => ctx.cancelCheck.readBatched(task);
     if (ctx.cancelCheck.isNeeded && (await ctx.waitForRedis(check, signal))?.covers)
       return undefined;
     ctx.driver.step({ kind: 'started', entry: ticket });

@@ -25,7 +25,7 @@ import { type ConfirmingPublisher, withPublisher } from '../../../base/rabbitmq/
 import { deadQueue } from '../../../base/rabbitmq/topology';
 import { type RedisClient, type WaitForRedis, withClient } from '../../../base/redis/client';
 import { signerOf } from '../../../base/redis/signingKeys';
-import { callbackFollowersJob, successorOf } from '../../tasks/outcomes/callbackFollowers';
+import { callbackFollowersJob, deriveSuccessorKey } from '../../tasks/outcomes/callbackFollowers';
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
 import { TaskStateStore } from '../../tasks/lifecycle/taskState';
 import { WaitingTasks } from '../../tasks/execution/waitNodePoller';
@@ -102,7 +102,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     emit,
     waitForRedis,
     requestJob: options.sendCallbacks,
-    successorOf: (...task) => successorOf(redis, ...task),
+    deriveSuccessorKey: (...task) => deriveSuccessorKey(redis, ...task),
     async loadResult(stored, keepMs) {
       await extendResult(redis, stored, keepMs);
       return await loadResult(redis, stored);

@@ -221,7 +221,7 @@ export class Settlement {
         const isRedundant = await taskState.isRedundantOriginal(task);
         if (!(await this.options.hasDeadLetter(deadId, isRedundant))) {
           // RabbitMQ lost the dead letter, so rebuild it. Of the original error, Redis has kept only the message.
-          const failure = await this.failureOf(task, found, false);
+          const failure = await this.buildFailure(task, found, false);
           await this.publishDeadLetter(task, { deadId, reason, failure });
         }
         await this.followUp(task);
@@ -367,7 +367,7 @@ export class Settlement {
   ): Promise<RecordedState> {
     const { reason } = cause;
     const ran = cause.error !== undefined || by === 'dead_letter';
-    const failure = await this.failureOf(task, cause, ran);
+    const failure = await this.buildFailure(task, cause, ran);
     const deadLetterRecord = { deadId: randomUUID(), reason, failure };
     const status = await this.options.taskState.recordDeadLetter(task, lease, deadLetterRecord, by);
     if (status !== 'recorded') return notRecorded(status);
@@ -378,7 +378,7 @@ export class Settlement {
   }
 
   /** Builds the failure details of a dead letter. `ran` is whether `cause` came from actually running the task. */
-  private async failureOf(task: Task, cause: DeadLetterCause, ran: boolean): Promise<string> {
+  private async buildFailure(task: Task, cause: DeadLetterCause, ran: boolean): Promise<string> {
     const { taskState, queue, workflow } = this.options;
     const { delivery } = task;
     const attempts = await taskState.attempts(task);

@@ -35,7 +35,7 @@ export async function removeOldBindings(trigger: BoundTrigger): Promise<LeftQueu
   const { topology } = trigger.settings;
   const name = nameOf(trigger);
   const key = redis.keys.topologies(queueId);
-  const known = await topologiesOf(redis, queueId);
+  const known = await readTopologies(redis, queueId);
   // Fall back to the bare trigger ID, because version 1.0.0 stored it without the installation ID.
   // @compat 1.0.0 data
   const last = known[name] === undefined ? trigger.trigger : name;
@@ -58,7 +58,7 @@ export async function removeOldBindings(trigger: BoundTrigger): Promise<LeftQueu
 const nameOf = ({ trigger, instance }: BoundTrigger): string =>
   instance === undefined ? trigger : `${trigger}@${instance}`;
 
-const topologiesOf = (redis: RedisClient, queueId: string): Promise<Record<string, string>> =>
+const readTopologies = (redis: RedisClient, queueId: string): Promise<Record<string, string>> =>
   redis.ask((client) => client.hgetall(redis.keys.topologies(queueId)));
 
 /**
@@ -95,7 +95,7 @@ async function leaveQueue(
   const { topology } = trigger.settings;
   const name = nameOf(trigger);
   for (;;) {
-    const { [name]: own, ...others } = await topologiesOf(redis, queue.queueId);
+    const { [name]: own, ...others } = await readTopologies(redis, queue.queueId);
     if (own === undefined) return undefined;
     const before = read(own);
     const lanes = Array.from({ length: queue.lanes }, (_, lane) => laneOf(before.queue, lane));

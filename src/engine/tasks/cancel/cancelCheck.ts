@@ -51,7 +51,7 @@ export class CancelCheck {
   }
 
   /** Like `read`, in one Redis call with the other tasks of this turn of the event loop. */
-  async verdictOf(task: Task): Promise<CancelVerdict | undefined> {
+  async readBatched(task: Task): Promise<CancelVerdict | undefined> {
     return this.knownVerdictOf(task) ?? (await this.batcher.call(task));
   }
 

@@ -3,7 +3,7 @@ import { parseMembership } from '../../../base/domain/groups';
 import type { TaskName } from '../../../base/domain/task';
 import { type HaltedGroup, haltGroup } from '../../groups/cancel';
 import { unknownGroup } from '../../groups/get';
-import { childGroupsOf } from '../../groups/parent';
+import { readChildGroups } from '../../groups/parent';
 import type { RedisClient } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
@@ -66,7 +66,7 @@ export async function cancelDescendants(
   options: CancelOptions,
 ): Promise<void> {
   const { childGroups } = await readTask(redis, task, 'childGroups');
-  await abandonGroups(redis, await childGroupsOf(redis, task, childGroups), options);
+  await abandonGroups(redis, await readChildGroups(redis, task, childGroups), options);
 }
 
 /**
@@ -155,7 +155,7 @@ async function cancelTree(
   );
   if (reply === 'skipped') return undefined;
   if (execution) options.executions?.add({ queueId, key }, execution);
-  const groups = await childGroupsOf(redis, { queueId, key }, childGroups);
+  const groups = await readChildGroups(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
   if (reply === 'canceled' || reply === 'already') {
     // A canceled join task is counted when its message arrives: its group must not expire before that is published.

@@ -163,7 +163,7 @@ export class TaskLeases extends Renewals<KeptLease> {
   async cancelCovered(reportsStarts: boolean): Promise<void> {
     const { redis, queueId, cancelCheck } = this.options;
     const review = async ({ task, lease, hasBegun }: KeptLease) => {
-      const verdict = await cancelCheck.verdictOf(task);
+      const verdict = await cancelCheck.readBatched(task);
       if (verdict?.covers && (reportsStarts || !hasBegun()))
         await cancelIfWaiting(redis, { queueId, key: task.key }, lease.fence, verdict);
     };

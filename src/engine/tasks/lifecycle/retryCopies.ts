@@ -39,7 +39,7 @@ export type RetryCopy =
   | { readonly status: 'too_large' | 'no_memory' };
 
 /** Serialises a task so that Retry Now can publish it early, or returns why no copy can be stored. */
-export async function retryCopyOf(redis: RedisClient, task: Task): Promise<RetryCopy> {
+export async function buildRetryCopy(redis: RedisClient, task: Task): Promise<RetryCopy> {
   if (task.delivery.body.length > MAX_REFERENCE_BYTES) return { status: 'too_large' };
   const json = serializeWaitingTask(task);
   const { kind } = await reserveMemory(redis, json.length, MAX_MEMORY_SHARE);

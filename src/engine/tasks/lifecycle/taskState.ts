@@ -21,7 +21,7 @@ import {
   isRedundantOriginal,
   markOriginalRedundant,
   type RetryCopy,
-  retryCopyOf,
+  buildRetryCopy,
 } from './retryCopies';
 import type { IdWriter } from './idWriter';
 import type { ListWriter } from '../lists/listWriter';
@@ -189,7 +189,7 @@ export class TaskStateStore {
     const copy =
       to === 'waiting'
         ? ({ status: 'stored', json: serializeWaitingTask(task) } as const)
-        : await waitForRedis(() => retryCopyOf(redis, task));
+        : await waitForRedis(() => buildRetryCopy(redis, task));
     const keys = {
       task: this.keyOf(task),
       ...redis.keys.retrySets(queueId),

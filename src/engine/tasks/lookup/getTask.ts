@@ -14,7 +14,7 @@ import type { RedisClient } from '../../../base/redis/client';
 import { decodeTask, readWholeTask, type TaskRecord } from '../../../base/redis/taskRecord';
 import { type HistoryEvent, readHistory } from './history';
 import { locate, type Located, type NameQuery } from './locate';
-import { STATUSES, statusOf, type TaskStatus, type TaskWait } from '../records/status';
+import { STATUSES, readStatus, type TaskStatus, type TaskWait } from '../records/status';
 import { progressIn, type TaskProgress } from '../records/taskProgress';
 
 /** The status of a task as reported to users. Times are ISO timestamps. */
@@ -126,10 +126,10 @@ export async function viewTask(
   const status: TaskStatus =
     found.kind === 'unknown_task'
       ? { kind: evidence }
-      : await statusOf(redis, task, record, evidence);
+      : await readStatus(redis, task, record, evidence);
   const report = {
     ...(await reportRecord(redis, { ...task, key: found.key }, record, status)),
-    history: await historyOf(redis, record, namesWaits),
+    history: await readHistoryWithGroups(redis, record, namesWaits),
     ...(conversation && { conversation: describe(conversation, run) }),
   };
   return { task, record, status, report };
@@ -202,7 +202,7 @@ async function reportRecord(
   };
 }
 
-async function historyOf(
+async function readHistoryWithGroups(
   redis: RedisClient,
   record: TaskRecord,
   namesWaits: boolean | undefined,

@@ -8,7 +8,7 @@ import {
   readTask,
   type TaskRecord,
 } from '../../../base/redis/taskRecord';
-import { queuesIn, type RegisteredQueue } from '../../queues/queues';
+import { readCurrentQueues, type RegisteredQueue } from '../../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
 
@@ -66,13 +66,16 @@ export class KnownTasks {
    * several registered queues are named `queue`.
    */
   private async find(queue: string, key: string, fingerprint: string) {
-    const queues = await (this.queues ??= this.withRedis((redis) => queuesIn(redis, this.vhost)));
+    const queues = await (this.queues ??= this.withRedis((redis) =>
+      readCurrentQueues(redis, this.vhost),
+    ));
     const [known, ...others] = queues.filter((one) => one.queue === queue);
     if (!known || others.length > 0) return undefined;
     const task = { queueId: known.queueId, key };
     const { deduplicationMs = Infinity, runsResends = false } = known.consumer ?? {};
     const message =
-      known.consumer?.hasConversations && (await this.withRedis((redis) => messageOf(redis, task)));
+      known.consumer?.hasConversations &&
+      (await this.withRedis((redis) => findChatMessage(redis, task)));
     if (message)
       return message.fingerprint === fingerprint
         ? { ...message, deduplicationMs, runsResends }
@@ -97,7 +100,7 @@ export class KnownTasks {
 }
 
 /** Looks up a chat message by key. The returned `state` comes from the task that answers the message. */
-async function messageOf(redis: RedisClient, { queueId, key }: TaskName) {
+async function findChatMessage(redis: RedisClient, { queueId, key }: TaskName) {
   const message = await findMessage(redis, { queueId, key });
   if (!message) return undefined;
   const { fingerprint, run, closedAt } = message;

@@ -53,7 +53,7 @@ export class SentTasks {
 
   /** @throws ValidationError if the task's queue is unknown or ambiguous */
   async locate(redis: RedisClient, task: SentTask, vhost?: string): Promise<LocatedTask> {
-    const { queueId, consumer } = await this.queueOf(redis, task, vhost);
+    const { queueId, consumer } = await this.findQueue(redis, task, vhost);
     const { key, sent, fingerprint, due_at: dueAt, message_id: messageId } = task;
     if (!sent)
       return { queueId, isRecent: false, keyHolder: await holderSince(redis, queueId, task) };
@@ -86,14 +86,14 @@ export class SentTasks {
     return { queueId, isRecent, keyHolder: hasRun ? 'later' : 'earlier' };
   }
 
-  private async queueOf(redis: RedisClient, task: SentTask, vhost: string | undefined) {
+  private async findQueue(redis: RedisClient, task: SentTask, vhost: string | undefined) {
     const queue = task.queue ?? (await queueOfChild(redis, task));
-    if (queue === undefined) return await this.routedQueueOf(redis, task, vhost);
+    if (queue === undefined) return await this.findRoutedQueue(redis, task, vhost);
     const name = JSON.stringify([queue, vhost]);
     return await getOrInsert(this.named, name, () => registeredQueue(redis, queue, vhost));
   }
 
-  private async routedQueueOf(redis: RedisClient, task: SentTask, vhost: string | undefined) {
+  private async findRoutedQueue(redis: RedisClient, task: SentTask, vhost: string | undefined) {
     const all = await (this.all ??= registeredQueues(redis).then(currentQueues));
     const isInVhost = (queue: RegisteredQueue) => vhost === undefined || queue.vhost === vhost;
     const bound = all.filter((queue) => isInVhost(queue) && isBound(queue, task));
@@ -101,7 +101,7 @@ export class SentTasks {
       bound.length > 1 && bound[0]?.consumer?.topology.exchange?.type === 'headers';
     const queues =
       bound.length === 0 || isByHeaders
-        ? (await receiversOf(redis, task)).filter(isInVhost)
+        ? (await findReceivers(redis, task)).filter(isInVhost)
         : bound;
     if (queues[0] && queues.length === 1) return queues[0];
     const names = queues
@@ -162,7 +162,10 @@ async function queueOfChild(redis: RedisClient, { group_id: group, index }: Sent
  * Returns the queues that have received a task. A fan-out child is matched by its key alone, which is unique. Other
  * tasks must also match by message ID, because an unrelated task in another queue may use the same key.
  */
-async function receiversOf(redis: RedisClient, { key, group_id: group, message_id: id }: SentTask) {
+async function findReceivers(
+  redis: RedisClient,
+  { key, group_id: group, message_id: id }: SentTask,
+) {
   const receivers = new Set<string>();
   for (const found of await locateAnywhere(redis, key)) {
     const { messageId, messageIds } = await readTask(redis, found, 'messageId', 'messageIds');

@@ -8,7 +8,7 @@ import { DueSet } from '../../../base/redis/dueSet';
 import { readTask } from '../../../base/redis/taskRecord';
 import type { Callbacks } from '../../callbacks/callbacks';
 import { GIVE_UP_MS } from '../../callbacks/retryPolicy';
-import { joinKeyOf } from '../../groups/children';
+import { findJoinKey } from '../../groups/children';
 import { HANDED_OFF, handedOffKey } from '../../groups/handOff';
 import { locateAnywhere } from '../lookup/locate';
 
@@ -66,14 +66,14 @@ export function callbackFollowersJob(
  *
  * @compat 1.1.0 data
  */
-export async function successorOf(
+export async function deriveSuccessorKey(
   redis: RedisClient,
   task: TaskName,
   delegatedTo: string,
   firstSeen: string,
 ): Promise<string> {
   if (delegatedTo === HANDED_OFF) return handedOffKey(task, firstSeen);
-  return await joinKeyOf(redis, delegatedTo);
+  return await findJoinKey(redis, delegatedTo);
 }
 
 /** Finds the task with this key in any queue. A chat message resolves to the task that answers it. */
@@ -92,5 +92,5 @@ async function findSuccessor(
 /** Returns whether `key` is the join of an existing group. A join has no task record until its group has closed. */
 async function hasGroup(redis: RedisClient, key: string): Promise<boolean> {
   const name = readJoinKey(key);
-  return name !== undefined && (await joinKeyOf(redis, name.group)) === key;
+  return name !== undefined && (await findJoinKey(redis, name.group)) === key;
 }

@@ -65,7 +65,7 @@ export async function prepareResult(
   }
   const inner = claims ?? claimsWithin(result);
   const payload = { kind: 'json', value: result, claims: inner } as const;
-  const { claim, expiresAt } = await writePayload(redis, payload, await lifeOf(redis, task));
+  const { claim, expiresAt } = await writePayload(redis, payload, await readLifetime(redis, task));
   const stub = toStub({ claim, until: expiresAt, ...files });
   return { kind: 'prepared', stored: { result: stub, claims: [claim, ...inner] } };
 }
@@ -74,7 +74,7 @@ export async function prepareResult(
  * Returns the TTL in ms for a result's payload, long enough to outlast the task's record and callbacks. If the task
  * belongs to a fan-out group, the group extends the TTL later.
  */
-async function lifeOf(redis: RedisClient, task: TaskName): Promise<number> {
+async function readLifetime(redis: RedisClient, task: TaskName): Promise<number> {
   const [ttlMs, { callbacks }] = await Promise.all([
     redis.ask((client) => client.pttl(redis.keys.task(task.queueId, task.key))),
     readTask(redis, task, 'callbacks'),

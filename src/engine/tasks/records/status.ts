@@ -68,7 +68,7 @@ export async function waitBeforeLease(
   return fieldsIn(jsonIn(marker)).isHeld ? 'budget' : 'tenant';
 }
 
-export async function statusOf(
+export async function readStatus(
   redis: RedisClient,
   task: TaskName,
   record: TaskRecord,

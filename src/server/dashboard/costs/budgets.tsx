@@ -17,7 +17,7 @@ import type { Period } from './period';
  * Returns the current budgets if the period includes today, or else the budgets of the selected day or month. Budgets
  * closest to their limit come first.
  */
-export function budgetsOf(
+export function readShownBudgets(
   redis: RedisClient,
   { hasToday, kind, from }: Period,
   most: number,

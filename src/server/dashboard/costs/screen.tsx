@@ -20,7 +20,7 @@ import { LinkButton, Segments } from '../ui/controls';
 import { Cost } from '../ui/cost';
 import { link } from '../ui/links';
 import { PAGE_SIZE, Pager } from '../ui/pager';
-import { BudgetBars, BudgetCard, budgetsOf, TOP_BUDGETS } from './budgets';
+import { BudgetBars, BudgetCard, readShownBudgets, TOP_BUDGETS } from './budgets';
 import { CostChart, MODEL_TONES } from './chart';
 import { defaultDimension, type Dimension, DIMENSIONS } from './csv';
 import { dayTitle, monthTitle, type Period } from './period';
@@ -78,7 +78,7 @@ export async function costScreen(
   const { kind, hasToday, params, timeZones } = period;
   const [report, budgets, tasks, today] = await Promise.all([
     readReport(redis, period, TOP),
-    budgetsOf(redis, period, TOP_BUDGETS),
+    readShownBudgets(redis, period, TOP_BUDGETS),
     costlyTasks(redis, period, reader, 0, TOP),
     readToday(redis, timeZones[0]),
   ]);
@@ -187,7 +187,7 @@ export async function costListScreen(
     </div>
   );
   if (by === 'budget') {
-    const budgets = (await budgetsOf(redis, period, end)).slice(offset);
+    const budgets = (await readShownBudgets(redis, period, end)).slice(offset);
     return {
       ...common,
       title: 'Budgets',

@@ -4,7 +4,7 @@ import { RejectedError } from '../../../base/core/errors';
 import { browseForDisplay, browseWhole, copyDeadLetters } from '../../../engine/deadLetters/browse';
 import { formatDeadLetterJson } from '../../../engine/deadLetters/copy';
 import type { DeadLetter, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
-import { deadLettersOf } from '../../../engine/deadLetters/sources';
+import { findDeadLetterQueue } from '../../../engine/deadLetters/sources';
 import { isSuperseded, shownFingerprint } from '../../../engine/deadLetters/superseded';
 import type { App, Dashboard } from '../dashboard';
 import {
@@ -23,7 +23,7 @@ import { ActionProgress, ConfirmAction, MAX_DOWNLOAD, VERBS } from './action';
 import type { BulkActions } from './bulkActions';
 import { DeadLetterList, DeadLetterQueues } from './list';
 import { statesAfter } from './replayStates';
-import { filterOf, type Selection, selectionOf, sourceOf } from './selection';
+import { resolveFilter, type Selection, selectionOf, sourceOf } from './selection';
 import { readTooLate, subtasksAmong } from './tooLate';
 
 /** Refresh interval of the progress screen while a replay or discard is running, in ms. */
@@ -39,16 +39,16 @@ const crumbsOf = ({ queue }: Selection) => [
 
 export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkActions): void {
   const { onlyIfAllowed } = dashboard;
-  const deadQueueOf = async ({ queue, sources }: Selection) => {
+  const findDeadQueue = async ({ queue, sources }: Selection) => {
     const all = sourceOf(dashboard, await dashboard.queue(queue));
-    return sources ? all : await deadLettersOf(dashboard, queue, all.queue);
+    return sources ? all : await findDeadLetterQueue(dashboard, queue, all.queue);
   };
 
   app.get('/dead-letters', async (context) => {
     const selection = selectionIn(context);
     const screen = { title: 'Dead letters', section } as const;
     if (!selection.queue) {
-      const status = await dashboard.watcher.statusOf('redis', 'rabbitmq');
+      const status = await dashboard.watcher.requireStatus('redis', 'rabbitmq');
       const queues = status.snapshot.queues.filter(
         ({ deadLetters, exists }) => deadLetters !== 0 && (deadLetters || exists !== false),
       );
@@ -64,8 +64,8 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
       });
     }
     const offset = offsetOf(context.req.query());
-    const found = await browseForDisplay(await deadQueueOf(selection), {
-      filter: await filterOf(dashboard, selection),
+    const found = await browseForDisplay(await findDeadQueue(selection), {
+      filter: await resolveFilter(dashboard, selection),
       offset,
       limit: PAGE_SIZE,
     });
@@ -79,8 +79,8 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
 
   app.get('/download', async (context) => {
     const selection = selectionIn(context);
-    const source = await deadQueueOf(selection);
-    const all = { filter: await filterOf(dashboard, selection), limit: MAX_DOWNLOAD };
+    const source = await findDeadQueue(selection);
+    const all = { filter: await resolveFilter(dashboard, selection), limit: MAX_DOWNLOAD };
     // Original messages can contain secret tokens in callback URLs, so read-only users get the dead letters without the
     // originals.
     const deadLetters = dashboard.viewOf(context).mayAct
@@ -102,8 +102,8 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
       deadLetters,
       left_alone,
       groups,
-    } = await browseForDisplay(await deadQueueOf(selection), {
-      filter: await filterOf(dashboard, selection),
+    } = await browseForDisplay(await findDeadQueue(selection), {
+      filter: await resolveFilter(dashboard, selection),
       limit: kind === 'replay' ? MAX_CHECKED : 0,
     });
     const { size: tooLate } = await readTooLate(dashboard.withRedis, subtasksAmong(deadLetters));
@@ -129,10 +129,10 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     // Limit the action to the count that the user confirmed, because more dead letters may have arrived since.
     const limit = positiveInteger('count', form.count);
     const rate = form.rate ? positive('rate', form.rate) : undefined;
-    const { id } = await actions.start(kind, await deadQueueOf(selection), selection, {
+    const { id } = await actions.start(kind, await findDeadQueue(selection), selection, {
       // `BulkActions` prints its own lines, at the start and at the end.
       operator: dashboard.operatorOf(context, () => undefined),
-      filter: await filterOf(dashboard, selection),
+      filter: await resolveFilter(dashboard, selection),
       limit,
       rate,
     });

@@ -38,7 +38,7 @@ export function selectionOf(values: URLSearchParams): Selection {
   };
 }
 
-export async function filterOf(
+export async function resolveFilter(
   dashboard: Dashboard,
   { cause, text, tenant, swarm, id }: Selection,
 ): Promise<DeadLetterFilter> {

@@ -2,7 +2,7 @@ import { parseMembership } from '../../../base/domain/groups';
 import { HEADER } from '../../../base/domain/names';
 import type { WithRedis } from '../../../base/redis/client';
 import type { DeadLetter, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
-import { isAwaited } from '../../../engine/groups/reopen';
+import { isResultWanted } from '../../../engine/groups/reopen';
 import { type Position, positionOfKey } from '../../../operations/swarmTree/group';
 
 /** The dead letter of a subtask. */
@@ -27,7 +27,7 @@ export async function readTooLate(
 ): Promise<ReadonlySet<string>> {
   if (subtasks.length === 0) return new Set();
   const awaited = await withRedis((redis) =>
-    Promise.all(subtasks.map((subtask) => isAwaited(redis, subtask))),
+    Promise.all(subtasks.map((subtask) => isResultWanted(redis, subtask))),
   );
   return new Set(subtasks.filter((_, at) => !awaited[at]).map(({ id }) => id));
 }

@@ -1,5 +1,5 @@
 import type { RedisClient } from '../../../base/redis/client';
-import { isAwaited } from '../../../engine/groups/reopen';
+import { isResultWanted } from '../../../engine/groups/reopen';
 import { isSwarmCapReached } from '../../../operations/monitoring/advice';
 import type { SwarmChild } from '../../../operations/swarmTree/children';
 import type { Swarm } from '../../../operations/swarmTree/swarm';
@@ -18,7 +18,9 @@ export async function readRetryable(redis: RedisClient, { tree }: Swarm): Promis
   );
   const examples = [...new Map(failed.map(({ group, index }) => [group, index]))];
   const awaited = await Promise.all(
-    examples.map(async ([group, index]) => (await isAwaited(redis, { ...group, index })) && group),
+    examples.map(
+      async ([group, index]) => (await isResultWanted(redis, { ...group, index })) && group,
+    ),
   );
   return failed.filter(({ group }) => awaited.includes(group));
 }

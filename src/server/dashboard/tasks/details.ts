@@ -4,10 +4,10 @@ import type { RedisClient } from '../../../base/redis/client';
 import { decodeTask, type TaskRecord } from '../../../base/redis/taskRecord';
 import { browseWhole } from '../../../engine/deadLetters/browse';
 import type { DeadLetter } from '../../../engine/deadLetters/deadLetter';
-import { deadLettersOf } from '../../../engine/deadLetters/sources';
+import { findDeadLetterQueue } from '../../../engine/deadLetters/sources';
 import { type QueuePause, readPause } from '../../../engine/queues/controls';
 import type { RegisteredQueue } from '../../../engine/queues/queues';
-import { workflowsOf } from '../../../engine/queues/queueWorkflows';
+import { readWorkflows } from '../../../engine/queues/queueWorkflows';
 import { describeRecord, type TaskDescription } from '../../../engine/tasks/lists/describeTasks';
 import { readTaskInput } from '../../../engine/tasks/lists/inputs';
 import {
@@ -74,7 +74,9 @@ export async function readTaskDetails(
   const wanted = id || stored.record.deadLetterId;
   const filter = wanted ? { ids: [wanted] } : { key: stored.about.key };
   // Another queue that shares the dead-letter queue may use the same key.
-  const source = wanted ? sourceOf(dashboard, queue) : await deadLettersOf(dashboard, queue.queue);
+  const source = wanted
+    ? sourceOf(dashboard, queue)
+    : await findDeadLetterQueue(dashboard, queue.queue);
   const found = await sourceResultOf(browseWhole(source, { filter, limit: 1, untilLimit: true }));
   if (!found.ok) return { ...details, deadLetterError: found.error };
   const [deadLetter] = found.value.deadLetters;
@@ -93,7 +95,7 @@ async function readStored(
   const { task, record, report } = await viewTask(redis, await locate(redis, query));
   const [pause, workflows, ttl, input] = await Promise.all([
     readPause(redis, queueId),
-    workflowsOf(redis, queueId),
+    readWorkflows(redis, queueId),
     redis.ask((client) => client.pttl(redis.keys.task(task.queueId, task.key))),
     mayReadInput && record.state ? readTaskInput(redis, task) : undefined,
   ]);

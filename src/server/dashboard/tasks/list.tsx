@@ -16,7 +16,7 @@ import type { Dashboard } from '../dashboard';
 import { type FormFields, offsetOf, oneOf } from '../forms';
 import { REFRESH_MS, type Screen } from '../frame';
 import { deadLetterTotal, totalOf } from '../taskCounts';
-import { idsOf, type ListParams, listParamsOf, queuesFor } from '../taskFilter';
+import { idsOf, type ListParams, listParamsOf, findQueues } from '../taskFilter';
 import { Callout, Note } from '../ui/cards';
 import { ActionButton, FilterBar, Hidden, LinkButton, Select } from '../ui/controls';
 import { Icon } from '../ui/icons';
@@ -48,7 +48,7 @@ export async function defaultState(
   mayReadInput: boolean,
 ): Promise<ListedState> {
   const params = listParamsOf(query);
-  const ids = idsOf(await queuesFor(dashboard, params));
+  const ids = idsOf(await findQueues(dashboard, params));
   for (const state of ['running', 'retrying', 'waiting', 'done', 'canceled'] as const) {
     const { count } = await dashboard.withRedis((redis) =>
       listTasks(redis, ids, { ...params, state, mayReadInput, limit: 1 }),
@@ -66,7 +66,7 @@ export async function listScreen(
   const { watcher, withRedis } = dashboard;
   const state = oneOf('state', query.state, ['queued', ...LISTED_STATES]);
   const params = listParamsOf(query);
-  const queues = await queuesFor(dashboard, params);
+  const queues = await findQueues(dashboard, params);
   const counts = await withRedis((redis) => countTasks(redis, idsOf(queues)));
   const screen = (status: Status | undefined, content: Child, isLive = true): Screen => ({
     title: 'Tasks',
@@ -80,7 +80,7 @@ export async function listScreen(
     refreshMs: isLive ? REFRESH_MS.fast : undefined,
   });
   if (state === 'queued') {
-    const status = await watcher.statusOf('redis');
+    const status = await watcher.requireStatus('redis');
     return screen(status, <QueuedTasks status={status} queue={params.queue} />);
   }
 

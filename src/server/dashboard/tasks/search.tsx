@@ -75,7 +75,7 @@ async function searchRedis(
   const { matches, hasMore } = await searchTasks(redis, idsOf(queues), id);
   const isAlsoChat = matches.some(({ kind }) => kind === 'chat');
   const hits = await Promise.all(
-    matches.map((match) => hitOf(redis, match, isAlsoChat, mayReadInput)),
+    matches.map((match) => readHit(redis, match, isAlsoChat, mayReadInput)),
   );
   if (await hasGroup(redis, vhost, id)) {
     const name = (await swarmNames(redis, [id], mayReadInput)).get(id) ?? id;
@@ -98,7 +98,7 @@ async function searchRedis(
   };
 }
 
-async function hitOf(
+async function readHit(
   redis: RedisClient,
   match: Located,
   isAlsoChat: boolean,

@@ -3,7 +3,7 @@ import type { RegisteredQueue } from '../../../engine/queues/queues';
 import { matchingTasks } from '../../../engine/tasks/lists/listTasks';
 import type { Dashboard } from '../dashboard';
 import { oneOf } from '../forms';
-import { idsOf, listParamsOf, queuesFor } from '../taskFilter';
+import { idsOf, listParamsOf, findQueues } from '../taskFilter';
 
 export interface SelectedTasks {
   readonly queues: readonly (RegisteredQueue & { readonly keys: readonly string[] })[];
@@ -24,7 +24,7 @@ export async function selectedTasks(
   if (form.all) {
     const params = listParamsOf(form);
     const state = oneOf('state', form.state, ['running', 'retrying', 'waiting']);
-    const queues = await queuesFor(dashboard, params);
+    const queues = await findQueues(dashboard, params);
     const { tasks, isCapped } = await dashboard.withRedis((redis) =>
       matchingTasks(redis, idsOf(queues), { ...params, state, mayReadInput: true }),
     );

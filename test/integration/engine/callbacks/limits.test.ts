@@ -163,7 +163,12 @@ test('the callback for a rejected message masks the password in its error messag
     const callbacks = new Callbacks({
       settings: NO_CALLBACKS,
       ...{ redis, queue: 'work', queueId: await senders.queueId() },
-      ...{ emit: jest.fn(), requestJob: jest.fn(), successorOf: jest.fn(), loadResult: jest.fn() },
+      ...{
+        emit: jest.fn(),
+        requestJob: jest.fn(),
+        deriveSuccessorKey: jest.fn(),
+        loadResult: jest.fn(),
+      },
       waitForRedis: (operation) => operation(),
     });
     const cause = {

@@ -40,7 +40,7 @@ test('the sidebar gets the last known status instead of waiting for an unrespons
 
 test('a screen that needs an unavailable server fails instead of looking empty', async () => {
   const { watcher, finish } = watched();
-  const status = watcher.statusOf('redis', 'rabbitmq');
+  const status = watcher.requireStatus('redis', 'rabbitmq');
   finish();
   await expect(status).rejects.toThrow('RabbitMQ is down.');
 });

@@ -48,7 +48,9 @@ async function start(clients: object = {}, env: Record<string, string> = {}) {
   return async (...keys: string[]) => {
     skippedMs += 1001;
     // Also look up an unknown key, because that lookup waits until all key files have been reloaded.
-    const found = await Promise.all(['', ...keys].map((key) => apiKeys.clientOf(`Bearer ${key}`)));
+    const found = await Promise.all(
+      ['', ...keys].map((key) => apiKeys.authenticate(`Bearer ${key}`)),
+    );
     return found
       .slice(1)
       .map((client) => client?.name ?? '-')

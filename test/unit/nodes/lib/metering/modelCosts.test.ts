@@ -1,7 +1,7 @@
 import { type MoneySource, readMoney } from '../../../../../nodes/lib/metering/modelCosts';
 
 jest.mock('../../../../../nodes/lib/executions/swarm', () => ({
-  rootExecutionOf: () => undefined,
+  findRootExecution: () => undefined,
 }));
 jest.mock('../../../../../nodes/lib/n8nInternals/runningExecution/subNode', () => ({
   parentContext: (context: unknown) => context,

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { readinessOf, resumeUrl } from '../../../../../../nodes/lib/n8nInternals/resuming/resume';
+import {
+  checkReadiness,
+  resumeUrl,
+} from '../../../../../../nodes/lib/n8nInternals/resuming/resume';
 import { canSuspendAgain } from '../../../../../../nodes/lib/n8nInternals/resuming/resumeTimer';
 import type { WaitingExecution } from '../../../../../../src';
 
@@ -127,7 +130,7 @@ test.each<[string, string, object | undefined, WaitingExecution?]>([
   'if an execution %s, the check before resuming it returns "%s"',
   async (...[, readiness, record, waiting = WAITING]) => {
     const context = { additionalData: { getRunExecutionData: () => Promise.resolve(record) } };
-    expect(await readinessOf(context as unknown as ITriggerFunctions, waiting)).toBe(readiness);
+    expect(await checkReadiness(context as unknown as ITriggerFunctions, waiting)).toBe(readiness);
   },
 );
 
