@@ -48,7 +48,6 @@
 --
 -- src/base/redis/taskRecord.ts describes the fields of the task hash.
 -- include engine/conversations/occupancy
--- include engine/tasks/lifecycle/attemptInfo
 -- include engine/tasks/records/cancelRecord
 -- include base/redis/fields
 -- include engine/tasks/records/history
@@ -60,27 +59,129 @@ local now, lease_until, first_fence = int(now_ms), int(now_ms + ARG.leaseMs), ne
 -- much later if the queue has a backlog.
 local ttl = int(2 * ARG.windowMs + ARG.leaseMs)
 -- include engine/tasks/lifecycle/duplicates
+-- include engine/tasks/lifecycle/grantLease
 
-local function description_of(delivery) return unpack(ARGV, delivery.first_field, delivery.last_field) end
+-- Reads the fields that this script and its includes use.
+local function read_task(key)
+  local task = read_fields(key,
+    -- The state and the lease
+    'state', 'fence', 'owner', 'lease_until', 'released', 'idle', 'execution',
+    -- The task's messages
+    'id', 'fingerprint', 'ids', 'previous_id', 'from', 'sent', 'dated', 'sender',
+    -- Its attempts
+    'attempts', 'crashes', 'snoozes', 'first_seen', 'snoozed_at', 'timed_out', 'waited', 'earlier',
+    -- Its outcome, and the retry or dead letter that follows
+    'outcome', 'outcome_data', 'retry_id', 'retry_at', 'dead_id', 'reason', 'failure', 'published',
+    -- Its end
+    'ended', 'canceled_at', 'canceled_by', 'resendable',
+    -- The earlier and the next tasks with this key
+    'past', 'copied', 'not_done', 'ahead', 'ahead_sent', 'ahead_until', 'call',
+    -- The response cache and the conversation
+    'answers', 'conversation', 'withdrawn')
+  task.crashes = tonumber(task.crashes) or 0
+  return task
+end
 
--- Fast path that creates the record of a new task. Most tasks are new, and this takes half the time of the general path
--- (measured).
-local function begin(key, delivery, fence, longer_ttl)
-  redis.call('HSET', key, 'state', 'running', 'fence', fence, 'owner', delivery.owner, 'lease_until', lease_until, 'id', delivery.id,
-    'fingerprint', delivery.fingerprint, 'attempts', '0', 'snoozes', '0', 'crashes', '0', 'first_seen', now, description_of(delivery))
-  if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
-  if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
-  if ARG.isQueued then redis.call('HSET', key, 'idle', '1') end
-  if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines) end
-  redis.call('PEXPIRE', key, longer_ttl or ttl)
-  if delivery.is_wait_limit then
-    -- Redis lost the task while it was at a Wait node. The execution may have succeeded, so dead-letter the task and
-    -- let an operator decide whether to run it again.
-    redis.call('HSET', key, 'timed_out', 1)
-    return {'wait_timed_out', fence, '1', '0', '0', '0'}
+-- Returns whether the delivery is the message with the ID `known`. Any redelivery without an ID may be that message.
+local function is_message(delivery, known)
+  return (delivery.id ~= '' and delivery.id == known) or (delivery.id == '' and delivery.seen)
+end
+
+-- Adds to the delivery how its message relates to the task that has its key.
+local function match_message(delivery, task)
+  local name = name_of(delivery.id, delivery.fingerprint)
+  -- Whether the delivered message belongs to this task. Such a message must not be dropped, because it may be the
+  -- task's last copy after a RabbitMQ restore or a purge of the delay queues. A message without an ID cannot be
+  -- checked, so it is assumed to belong to the task.
+  delivery.is_own = delivery.id == '' or has(message_names_of(task), name) or is_replay_of(task, delivery, name)
+  -- Detect a retry message that the task record does not list. This happens when Redis loses a write, for example in a
+  -- failover. The retry may be the task's only remaining message.
+  delivery.is_lost_retry = delivery.is_delayed and not has(task.ids, name)
+end
+
+-- Each of the following functions decides for one situation of the task. `acquire` chooses among them.
+
+local function when_unrecorded(key, delivery)
+  if delivery.is_marked then return {'duplicate', 'done'} end
+  if delivery.is_behind then return delivery.is_canceled and {'canceled'} or {'waiting_for_key', '1000'} end
+  return begin(key, delivery, first_fence)
+end
+
+-- The lease holder repeats its call, because the reply was lost.
+local function when_held_by_caller(key, task)
+  redis.call('HSET', key, 'lease_until', lease_until)
+  if task.outcome then return outcome_pending(task, task.fence) end
+  if task.timed_out then return {'wait_timed_out', task.fence, attempt_info(task)} end
+  if task.crashes >= ARG.maxCrashes then return {'crash_loop', task.fence, int(task.crashes), attempt_info(task)} end
+  return acquired(task, task.fence, int(task.crashes))
+end
+
+-- Returns nil if the delivery is a message of the task that has the key.
+local function when_other_task(key, delivery, task, is_replay)
+  local is_anonymous = not task.fingerprint
+  local order, detail = order_of(key, delivery, task)
+  if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay, delivery.has_backlog)) end
+  -- A task canceled before its first delivery has no task ID, tenant or title yet. Copy them from this message.
+  if is_anonymous and task.fingerprint and description_of(delivery) then
+    redis.call('HSET', key, description_of(delivery))
   end
-  if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', fence) end
-  return fence == first_fence and fence or {'acquired', fence, '0', '1', '0', '0', '0', now}
+  return order and {order, detail}
+end
+
+local function when_running(key, delivery, task)
+  local left = (tonumber(task.lease_until) or 0) - now_ms
+  if task.outcome and (task.outcome == 'complete' or left <= 0 or is_message(delivery, task.id)) then
+    return outcome_pending(task, task.fence)
+  end
+  if left <= 0 then return take_over(key, delivery, task, not task.released and not task.idle) end
+  if is_message(delivery, task.id) or is_message(delivery, task.previous_id) or delivery.is_lost_retry then
+    register_wake_channel(key, task, ARG.channel)
+    return {'lease_held', int(left), task.execution and not task.idle and '1' or '0'}
+  end
+  if delivery.is_own then return {'superseded', int(left), task.state} end
+  return {'duplicate', task.state}
+end
+
+-- The task expects its retry message, or the timeout message of a Wait node.
+local function when_delayed(key, delivery, task)
+  local state, retry_at = task.state, tonumber(task.retry_at) or 0
+  local is_unpublished = is_message(delivery, task.from) and task.published ~= '1'
+  local is_expected = delivery.id ~= '' and delivery.id == task.retry_id
+  if is_expected or delivery.is_own and not is_unpublished and now_ms >= retry_at then
+    if state == 'retrying' then return run_again(key, delivery, task, '0') end
+    -- The task has timed out at a Wait node. Store that fact, because the consumer may crash before it dead-letters the
+    -- task.
+    task.timed_out = redis.call('HSET', key, 'timed_out', 1)
+    return take_over(key, delivery, task, false)
+  end
+  if is_unpublished then
+    return {'retry_unpublished', task.retry_id, int(math.max(0, retry_at - now_ms)), attempt_info(task)}
+  end
+  if now_ms > retry_at + grace then
+    -- The task's retry or timeout message is overdue. Assume that it was lost, and count the loss as a crash. For a
+    -- retry, clear the previous attempt's execution ID, so that the task's history does not show that execution as
+    -- crashed.
+    if state == 'retrying' then redis.call('HDEL', key, 'execution', 'start') end
+    return take_over(key, delivery, task, true)
+  end
+  if delivery.is_own then return {'superseded', int(retry_at - now_ms), state} end
+  if delivery.is_lost_retry then return {'waiting_for_key', int(retry_at + grace - now_ms)} end
+  return {'duplicate', state}
+end
+
+local function when_dead_lettered(key, delivery, task, is_replay)
+  if is_replay then return begin(key, delivery, start_next(key, task, true)) end
+  -- Republish the dead letter if RabbitMQ never confirmed it. Two kinds of delivery cause this:
+  -- - The failed message (`from`) is redelivered. This is the normal case.
+  -- - An unknown retry message arrives after Redis has lost data. The failed message may already be acked, so it may
+  --   never be redelivered.
+  if task.published ~= '1' and (is_message(delivery, task.from) or delivery.is_lost_retry) then
+    return {'dead_letter_unpublished', task.dead_id, task.reason, task.failure}
+  end
+  if delivery.is_own or delivery.is_lost_retry then
+    return {'dead_letter_published', task.dead_id, task.reason, redis.call('HGET', key, 'error') or ''}
+  end
+  return {'duplicate', task.state}
 end
 
 local function acquire(key, delivery, is_new)
@@ -88,155 +189,28 @@ local function acquire(key, delivery, is_new)
   if not delivery.is_behind and not delivery.is_marked and (is_new or redis.call('EXISTS', key) == 0) then
     return begin(key, delivery, first_fence)
   end
-  local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
-    'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
-    'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
-    'not_done', 'answers', 'conversation', 'withdrawn', 'copied', 'sent', 'dated', 'sender', 'canceled_at', 'canceled_by', 'resendable')
-  local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
+
+  local task = read_task(key)
+  local state = task.state
   -- Reject an ordinary message that reuses the key of a conversation's task. If the message ran, its result would be
   -- reported as the result of the conversation's chat messages.
   if task.conversation and delivery.lines == '' then return {'conflict', state or 'running'} end
   -- `withdrawn` means that a newer task took over this task's chat messages. Reply `done`, so that this is not counted
   -- as a cancellation.
   if task.withdrawn then return {'duplicate', 'done'} end
-  if not state and delivery.is_marked then return {'duplicate', 'done'} end
-  if not state and delivery.is_behind then return delivery.is_canceled and {'canceled'} or {'waiting_for_key', '1000'} end
-  if not state then return begin(key, delivery, first_fence) end
-  local is_owner = state == 'running' and task.owner == delivery.owner
+  if not state then return when_unrecorded(key, delivery) end
+  if state == 'running' and task.owner == delivery.owner then return when_held_by_caller(key, task) end
+
   -- A message with the dead letter's ID is the dead letter itself, moved back to the queue by hand.
-  local is_moved_back = id ~= '' and id == task.dead_id
+  local is_moved_back = delivery.id ~= '' and delivery.id == task.dead_id
   local is_replay = is_moved_back or delivery.replays ~= '' and delivery.replays == task.dead_id
-  if is_owner then
-    redis.call('HSET', key, 'lease_until', lease_until)
-  elseif not is_moved_back then
-    local is_anonymous = not task.fingerprint
-    local order, detail = order_of(key, delivery, task)
-    if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay, delivery.has_backlog)) end
-    -- A task canceled before its first delivery has no task ID, tenant or title yet. Copy them from this message.
-    if is_anonymous and task.fingerprint and description_of(delivery) then redis.call('HSET', key, description_of(delivery)) end
-    if order then return {order, detail} end
-  end
+  local reply = not is_moved_back and when_other_task(key, delivery, task, is_replay)
+  if reply then return reply end
 
-  local attempts, snoozes, crashes = tonumber(task.attempts) or 0, tonumber(task.snoozes) or 0, tonumber(task.crashes) or 0
-  local first_seen = task.first_seen or now
-  local attempt, snoozed, age, snoozing = attempt_info(task)
-  local name, ids = name_of(id, delivery.fingerprint), task.ids or name_of(task.id or '', task.fingerprint or '')
-  -- Whether the delivered message belongs to this task. Such a message must not be dropped, because it may be the
-  -- task's last copy after a RabbitMQ restore or a purge of the delay queues. A message without an ID cannot be
-  -- checked, so it is assumed to belong to the task.
-  local is_own = id == '' or has(ids, name) or is_replay_of(task, delivery, name)
-  -- Detect a retry message that the task record does not list. This happens when Redis loses a write, for example in a
-  -- failover. The retry may be the task's only remaining message.
-  local is_lost_retry = delivery.is_delayed and not has(task.ids, name)
-
-  -- Gives the lease to this delivery.
-  local function take(keep_outcome)
-    -- Store the ID of the task's previous message (the former lease holder, or a scheduled retry or timeout), so that
-    -- it is recognised if it arrives after this delivery.
-    local previous_id = state == 'running' and task.id or (state == 'retrying' or state == 'waiting') and task.retry_id
-    if previous_id == id then previous_id = task.previous_id end
-    local new_fence = next_fence(fence)
-    redis.call('HSET', key, 'state', 'running', 'fence', new_fence, 'owner', delivery.owner, 'lease_until', lease_until, 'id', id,
-      'fingerprint', delivery.fingerprint, 'attempts', attempts, 'snoozes', snoozes, 'crashes', crashes, 'first_seen', first_seen,
-      description_of(delivery))
-    if delivery.sent ~= '' then redis.call('HSETNX', key, 'sent', delivery.sent) end
-    redis.call('HDEL', key, 'released', 'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'envelope', 'ended',
-      'previous_id', 'heard_until', 'stop')
-    if not keep_outcome then redis.call('HDEL', key, 'outcome', 'outcome_data') end
-    if ARG.isQueued then redis.call('HSET', key, 'idle', '1') else redis.call('HDEL', key, 'idle') end
-    -- Add this message to the task's message IDs, so that its redelivery is recognised.
-    if id ~= '' and not has(ids, name) and #ids < MAX_PAST then redis.call('HSET', key, 'ids', ids .. '\n' .. name) end
-    if previous_id then redis.call('HSET', key, 'previous_id', previous_id) end
-    if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
-    extend_ttl(key, ttl)
-    return new_fence
-  end
-  local function run_again(crashed)
-    redis.call('HSET', key, 'last_started', now)
-    redis.call('HDEL', key, 'execution', 'start')
-    local new_fence = take()
-    if delivery.lines ~= '' then
-      -- A running attempt blocks its conversation's next task. Release the previous attempt's block here, because its
-      -- process may have died without doing so.
-      if state == 'running' then vacate(key, fence) end
-      occupy(key, new_fence)
-    end
-    return {'acquired', new_fence, crashed, attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
-  end
-  local function take_over(is_crash)
-    if outcome then
-      -- The workflow has already reported an outcome. Keep it in the task record, in case the consumer that is taking
-      -- over crashes before applying it.
-      return {'outcome_pending', take(true), outcome, task.outcome_data or '', attempt, snoozed, age, snoozing}
-    end
-    -- A timeout message proves that the task reached a Wait node. If the task record does not list the message, Redis
-    -- has lost that update. Treat the wait as timed out.
-    if delivery.is_wait_limit and not is_own then task.timed_out = redis.call('HSET', key, 'timed_out', 1) end
-    if task.timed_out then return {'wait_timed_out', take(), attempt, snoozed, age, snoozing} end
-    if is_crash then
-      crashes = crashes + 1
-      add_note(key, 'its process vanished', false)
-    end
-    if crashes >= ARG.maxCrashes then return {'crash_loop', take(), int(crashes), attempt, snoozed, age, snoozing} end
-    return run_again(is_crash and int(crashes) or '0')
-  end
-  local function is_message(known) return (id ~= '' and id == known) or (id == '' and delivery.seen) end
-
-  if state == 'running' then
-    local left = (tonumber(task.lease_until) or 0) - now_ms
-    if outcome and (is_owner or outcome == 'complete' or left <= 0 or is_message(task.id)) then
-      return {'outcome_pending', fence, outcome, task.outcome_data or '', attempt, snoozed, age, snoozing}
-    end
-    if is_owner then
-      if task.timed_out then return {'wait_timed_out', fence, attempt, snoozed, age, snoozing} end
-      if crashes >= ARG.maxCrashes then return {'crash_loop', fence, int(crashes), attempt, snoozed, age, snoozing} end
-      return {'acquired', fence, int(crashes), attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
-    end
-    if left <= 0 then return take_over(not task.released and not task.idle) end
-    if is_message(task.id) or is_message(task.previous_id) or is_lost_retry then
-      register_wake_channel(key, task, ARG.channel)
-      return {'lease_held', int(left), task.execution and not task.idle and '1' or '0'}
-    end
-    if is_own then return {'superseded', int(left), state} end
-    return {'duplicate', state}
-  end
-
-  if state == 'retrying' or state == 'waiting' then
-    local retry_at = tonumber(task.retry_at) or 0
-    local is_unpublished = is_message(task.from) and task.published ~= '1'
-    if id ~= '' and id == task.retry_id or is_own and not is_unpublished and now_ms >= retry_at then
-      if state == 'retrying' then return run_again('0') end
-      -- The task has timed out at a Wait node. Store that fact, because the consumer may crash before it dead-letters
-      -- the task.
-      task.timed_out = redis.call('HSET', key, 'timed_out', 1)
-      return take_over(false)
-    end
-    if is_unpublished then
-      return {'retry_unpublished', task.retry_id, int(math.max(0, retry_at - now_ms)), attempt, snoozed, age, snoozing}
-    end
-    if now_ms > retry_at + grace then
-      -- The task's retry or timeout message is overdue. Assume that it was lost, and count the loss as a crash. For a
-      -- retry, clear the previous attempt's execution ID, so that the task's history does not show that execution as
-      -- crashed.
-      if state == 'retrying' then redis.call('HDEL', key, 'execution', 'start') end
-      return take_over(true)
-    end
-    if is_own then return {'superseded', int(retry_at - now_ms), state} end
-    if is_lost_retry then return {'waiting_for_key', int(retry_at + grace - now_ms)} end
-    return {'duplicate', state}
-  end
-
-  if state == 'dead_lettered' then
-    if is_replay then return begin(key, delivery, start_next(key, task, true)) end
-    -- Republish the dead letter if RabbitMQ never confirmed it. Two kinds of delivery cause this:
-    -- - The failed message (`from`) is redelivered. This is the normal case.
-    -- - An unknown retry message arrives after Redis has lost data. The failed message may already be acked, so it may
-    --   never be redelivered.
-    if task.published ~= '1' and (is_message(task.from) or is_lost_retry) then
-      return {'dead_letter_unpublished', task.dead_id, task.reason, task.failure}
-    end
-    if is_own or is_lost_retry then return {'dead_letter_published', task.dead_id, task.reason, redis.call('HGET', key, 'error') or ''} end
-  end
+  match_message(delivery, task)
+  if state == 'running' then return when_running(key, delivery, task) end
+  if state == 'retrying' or state == 'waiting' then return when_delayed(key, delivery, task) end
+  if state == 'dead_lettered' then return when_dead_lettered(key, delivery, task, is_replay) end
   return {'duplicate', state}
 end
 
@@ -267,19 +241,13 @@ local function cancel_attempt(key, delivery, reply)
   return {'duplicate', 'canceled'}
 end
 
--- During a Cluster slot migration the hash may be on another node. The trigger's poll then finds it.
-if ARG.unread and redis.pcall('EXISTS', ARG.unread) == 1 then return {} end
-local sets = aside_sets_of(KEY.tasks)
-local decide = redis.pcall('EXISTS', unpack(sets)) == 0 and acquire or acquire_in_turn
-local replies, at, is_met = {}, ARG.deliveries - 1, {}
-local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0
--- Reuse one table for all deliveries, to avoid allocations.
-local delivery = {}
-for i, key in ipairs(KEY.tasks) do
+-- Fills `delivery` from the arguments that follow position `at`.
+local function read_delivery(delivery, at)
   local fingerprint, arrival, sent, rank, behind, lag, seen, delay, resent, texts, fields =
     string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (%S*) (.) (.) (.*)')
   delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARG.ownerPrefix .. arrival
-  delivery.sent, delivery.rank, delivery.is_behind, delivery.lag, delivery.seen = sent, rank, behind == '1', lag, seen == '1'
+  delivery.sent, delivery.rank, delivery.lag = sent, rank, lag
+  delivery.is_behind, delivery.seen = behind == '1', seen == '1'
   delivery.is_delayed, delivery.is_wait_limit = delay ~= '', delay == 'wait_limit'
   delivery.may_be_resent = resent == '1'
   delivery.cancel = texts ~= '0' and ARGV[at + 6] ~= '' and cjson.decode(ARGV[at + 6])
@@ -290,8 +258,21 @@ for i, key in ipairs(KEY.tasks) do
     delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 6
   end
   delivery.first_field, delivery.last_field = at + 1, at + fields
+end
+
+-- During a Cluster slot migration the hash may be on another node. The trigger's poll then finds it.
+if ARG.unread and redis.pcall('EXISTS', ARG.unread) == 1 then return {} end
+local sets = aside_sets_of(KEY.tasks)
+local decide = redis.pcall('EXISTS', unpack(sets)) == 0 and acquire or acquire_in_turn
+local replies, at, is_met = {}, ARG.deliveries - 1, {}
+local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0
+-- Reuse one table for all deliveries, to avoid allocations.
+local delivery = {}
+for i, key in ipairs(KEY.tasks) do
+  read_delivery(delivery, at)
   local reply = decide(key, delivery, are_all_new and not is_met[key], sets[i])
-  if type(reply) == 'table' and (reply[1] == 'superseded' or reply[1] == 'lease_held') then note_copy(key, delivery) end
+  local is_copy = type(reply) == 'table' and (reply[1] == 'superseded' or reply[1] == 'lease_held')
+  if is_copy then note_copy(key, delivery) end
   replies[i] = delivery.is_canceled and cancel_attempt(key, delivery, reply) or reply
   at, is_met[key] = delivery.last_field, true
 end
