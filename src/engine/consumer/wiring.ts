@@ -1,7 +1,6 @@
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import type { EmitEvent } from '../../base/domain/events';
 import type { RunHost } from '../../base/domain/host';
-import type { TaskOutcome } from '../../base/domain/outcome';
 import type {
   BrokerSettings,
   ConsumerSettings,
@@ -19,6 +18,7 @@ import { Mailboxes } from '../conversations/mailbox';
 import { ConversationRuns } from '../conversations/runs';
 import { ConversationScheduler } from '../conversations/scheduler';
 import { movedAsTask } from '../deadLetters/movedDeadLetters';
+import { GroupProgress } from '../groups/progress';
 import { TaskPayloads } from '../payloads/taskPayloads';
 import { QueueCounters } from '../queues/counters';
 import { CancelCheck } from '../tasks/cancel/cancelCheck';
@@ -27,7 +27,11 @@ import { IdWriter } from '../tasks/lifecycle/idWriter';
 import { TaskLeases } from '../tasks/lifecycle/leases';
 import { SetAside } from '../tasks/lifecycle/setAside';
 import { ListWriter } from '../tasks/lists/listWriter';
-import { type AdmissionOptions, createAdmission } from './admission/createAdmission';
+import {
+  type Admission,
+  type AdmissionOptions,
+  createAdmission,
+} from './admission/createAdmission';
 import { OutageGate } from './admission/outageGate';
 import { ConversationCollector } from './delivery/conversationCollector';
 import { Deliveries, type DeliveriesContext } from './delivery/deliveries';
@@ -37,7 +41,11 @@ import { AutoPrefetch } from './session/autoPrefetch';
 import { ControlWatcher } from './session/controlWatcher';
 import { HandBack } from './session/handBack';
 import type { SessionContext } from './session/sources';
-import { createSettlement, type SettlementPartOptions } from './settlement/createSettlement';
+import {
+  createSettlement,
+  type SettlementPart,
+  type SettlementPartOptions,
+} from './settlement/createSettlement';
 import type { SettlementPublisher } from './settlement/settlementPublisher';
 import { redisErrorReporter, type TriggerJobs } from './setup/jobTable';
 
@@ -87,107 +95,169 @@ export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
   > &
   Pick<AdmissionOptions, 'backlogCapacity' | 'tenantWindowMs'> & { readonly jobs: TriggerJobs };
 
-/** Creates the components of a consumer, each after those that it depends on, and starts their background jobs. */
+/**
+ * Creates the components of a consumer, and starts their background jobs. Each step uses only what the steps before it
+ * have created.
+ */
 export function createConsumerContext(options: ConsumerContextOptions): ConsumerContext {
-  const { settings, conversation, broker, redis, queueId, host, workflow, emit, jobs } = options;
-  const { queue } = settings.topology;
+  const { redis, queueId, jobs, workflow, node = '' } = options;
+  const stores = createStores(options);
+  const pacing = createPacing(options, stores);
+  const { autoPrefetch, controls } = pacing;
+  const taskLeases = new TaskLeases({
+    ...options,
+    ...stores,
+    isQueued: options.host.remote === true,
+    lateMs: () => controls.lateMs,
+  });
+  const admission = createAdmission({
+    ...options,
+    ...stores,
+    taskLeases,
+    outageGate: pacing.outageGate,
+    instance: options.instance,
+    owner: { via: 'initial_limits', workflow, node },
+    prefetch: () => autoPrefetch.prefetch,
+  });
+  const settling = createSettlement({
+    ...options,
+    ...stores,
+    queue: options.settings.topology.queue,
+    isOutage: () => pacing.outageGate.isOutage,
+    postponed: admission.postponed,
+    sendCallbacks: () => jobs.request('callbacks'),
+  });
+  const parts: Parts = { stores, pacing, taskLeases, admission, settling };
+
+  const running = { count: 0 };
+  const path = createDeliveryPath(options, parts, running);
+  const deliveries = new Deliveries(path);
+  const handBack = new HandBack({
+    ...options,
+    isInFlight: (tag) => deliveries.isInFlight(tag),
+    isUnwinding: () => deliveries.inFlight.size > running.count,
+  });
+  const conversations = startConversations(options, parts, deliveries);
+  startJobs(options, parts, path.settled, () => ({
+    running: running.count,
+    all: deliveries.inFlight.size,
+  }));
+
+  const { publisher } = settling;
+  return {
+    ...path,
+    redis,
+    queueId,
+    jobs,
+    deliveries,
+    conversations,
+    autoPrefetch,
+    controls,
+    handBack,
+    publisher,
+  };
+}
+
+/** What the queue keeps in Redis, and how to wait for Redis. */
+interface Stores {
+  readonly waitForRedis: WaitForRedis;
+  readonly onUnavailable: (error: unknown) => void;
+  readonly ids: IdWriter;
+  readonly cancelCheck: CancelCheck;
+  readonly lists: ListWriter;
+  readonly queueCounters: QueueCounters;
+  readonly payloads: TaskPayloads;
+  readonly setAside: SetAside;
+  readonly groupProgress: GroupProgress;
+  readonly rateLimits: RateLimits;
+}
+
+function createStores(options: ConsumerContextOptions): Stores {
+  const { settings, redis, queueId, emit, jobs } = options;
   const onUnavailable = redisErrorReporter(emit);
   const waitForRedis: WaitForRedis = (operation, signal) =>
     retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable });
-
-  const ids = new IdWriter(redis, queueId, settings);
-  const cancelCheck = new CancelCheck(redis, queueId, settings.deduplicationMs);
-  const lists = new ListWriter({
-    settings,
-    redis,
-    queueId,
-    workflow,
-    storesInput: options.storesInput,
-    flushIn: (ms) => jobs.request('lists', ms),
-  });
-  const queueCounters = new QueueCounters(redis, queueId, (ms) => jobs.request('counters', ms));
-  const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
-  const requestJob = () => jobs.request('outage');
-  const outageGate = new OutageGate({ settings, redis, queueId, emit, requestJob });
-  const isOutage = () => outageGate.isOutage;
-  const controls = new ControlWatcher({ redis, queueId, emit, onTrial: () => outageGate.hurry() });
-  const taskLeases = new TaskLeases({
-    settings,
-    redis,
-    queueId,
-    ids,
-    lists,
-    cancelCheck,
-    isQueued: host.remote === true,
-    lateMs: () => controls.lateMs,
-  });
-  const runs = createRuns(options, taskLeases, () => autoPrefetch.prefetch);
-  controls.onChange((isPaused) => runs.runBatcher.setPaused(isPaused));
-  const settling = createSettlement({
-    settings,
-    broker,
-    redis,
-    queue,
-    queueId,
-    host,
-    workflow,
-    emit,
+  return {
     waitForRedis,
     onUnavailable,
-    ids,
-    lists,
-    payloads,
-    queueCounters,
-    isOutage,
-    reloadCredentials: options.reloadCredentials,
-    deadQueueId: options.deadQueueId,
-    callbacks: options.callbacks,
-    delayRoute: options.delayRoute,
-    hasDeadLetter: options.hasDeadLetter,
-    guard: options.guard,
-    postponed(task, outcome): Promise<TaskOutcome> {
-      if (outcome.needsSlot) admission.waiterGate?.postponed(task);
-      return admission.budgetGate.postponed(task, outcome);
-    },
-    sendCallbacks: () => jobs.request('callbacks'),
-  });
-  const { settlement, publisher, groupProgress, callbacks } = settling;
-  const rateLimits = new RateLimits(redis);
+    ids: new IdWriter(redis, queueId, settings),
+    cancelCheck: new CancelCheck(redis, queueId, settings.deduplicationMs),
+    lists: new ListWriter({ ...options, flushIn: (ms) => jobs.request('lists', ms) }),
+    queueCounters: new QueueCounters(redis, queueId, (ms) => jobs.request('counters', ms)),
+    payloads: new TaskPayloads(redis, settings, waitForRedis, onUnavailable),
+    setAside: new SetAside(redis, queueId, waitForRedis),
+    groupProgress: new GroupProgress(
+      redis,
+      { refused: 'wait', onUnavailable },
+      settings.deadLetterPayloadMs,
+    ),
+    rateLimits: new RateLimits(redis),
+  };
+}
+
+/** What slows or stops the whole consumer: an outage, a pause, and the prefetch. */
+interface Pacing {
+  readonly outageGate: OutageGate;
+  readonly controls: ControlWatcher;
+  readonly autoPrefetch: AutoPrefetch;
+}
+
+function createPacing(options: ConsumerContextOptions, { rateLimits }: Stores): Pacing {
+  const { settings, redis, queueId, workflow, emit, jobs } = options;
+  const requestJob = () => jobs.request('outage');
+  const outageGate = new OutageGate({ settings, redis, queueId, emit, requestJob });
+  const controls = new ControlWatcher({ redis, queueId, emit, onTrial: () => outageGate.hurry() });
   const autoPrefetch = new AutoPrefetch({
     rateLimits,
     queueId,
-    isOutage,
+    isOutage: () => outageGate.isOutage,
     rateLimit: settings.rateLimit?.name,
     workflowId: workflow.id ?? '',
     min: settings.batchSize,
     max: settings.prefetch,
     changed: (prefetch) => emit('prefetch_changed', { prefetch }),
   });
-  const setAside = new SetAside(redis, queueId, waitForRedis);
-  const admission = createAdmission({
-    setAside,
-    settings,
-    redis,
-    queueId,
-    emit,
-    waitForRedis,
-    ids,
-    cancelCheck,
-    taskLeases,
-    queueCounters,
-    groupProgress,
-    outageGate,
-    rateLimits,
-    owner: { via: 'initial_limits', workflow, node: options.node ?? '' },
-    instance: options.instance,
-    backlogCapacity: options.backlogCapacity,
-    tenantWindowMs: options.tenantWindowMs,
-    prefetch: () => autoPrefetch.prefetch,
-  });
-  const { driver, leasedGates, budgetGate } = admission;
+  return { outageGate, controls, autoPrefetch };
+}
 
-  let running = 0;
-  const path: DeliveriesContext = {
+interface Parts {
+  readonly stores: Stores;
+  readonly pacing: Pacing;
+  readonly taskLeases: TaskLeases;
+  readonly admission: Admission;
+  readonly settling: SettlementPart;
+}
+
+function createRuns(
+  { settings, redis, queueId, host, emit }: ConsumerContextOptions,
+  { taskLeases, pacing: { autoPrefetch, controls } }: Parts,
+): RunContext {
+  const runBatcher = new RunBatcher(
+    settings,
+    () => autoPrefetch.prefetch,
+    (runs, batcher) => void startRuns(host, runs, () => batcher.isClosed),
+  );
+  controls.onChange((isPaused) => runBatcher.setPaused(isPaused));
+  return { settings, queueId, emit, signer: signerOf(redis), taskLeases, runBatcher };
+}
+
+/**
+ * Returns what a delivery needs on its way from decoding to settlement.
+ *
+ * @param running counts the tasks that are running
+ */
+function createDeliveryPath(
+  options: ConsumerContextOptions,
+  parts: Parts,
+  running: { count: number },
+): DeliveriesContext {
+  const { settings, broker, redis, queueId, emit } = options;
+  const { waitForRedis, setAside, cancelCheck, payloads, lists, queueCounters } = parts.stores;
+  const { driver, leasedGates, budgetGate } = parts.admission;
+  const { settlement, callbacks } = parts.settling;
+  const { queue } = settings.topology;
+  const runs = createRuns(options, parts);
+  return {
     settings,
     waitForRedis,
     emit,
@@ -208,8 +278,8 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
       emit('settled', { messageId, result });
     },
     begins() {
-      running += 1;
-      return () => (running -= 1);
+      running.count += 1;
+      return () => (running.count -= 1);
     },
     inFlightChanged: () => queueCounters.changed(),
     verified: (delivery, signal) =>
@@ -221,88 +291,64 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     ran(result, startedAt) {
       queueCounters.ran(result, performance.now() - startedAt);
       const end = result.kind === 'ended' ? result.end.kind : result.kind;
-      if (end === 'succeeded' || end === 'complete') autoPrefetch.succeeded(startedAt);
+      if (end === 'succeeded' || end === 'complete') parts.pacing.autoPrefetch.succeeded(startedAt);
     },
   };
-  const deliveries = new Deliveries(path);
-  const handBack = new HandBack({
-    settings,
-    redis,
-    queueId,
-    isInFlight: (tag) => deliveries.isInFlight(tag),
-    isUnwinding: () => deliveries.inFlight.size > running,
-  });
+}
 
-  let conversations: ConversationCollector | undefined;
-  if (conversation) {
-    const mailboxes = new Mailboxes({ settings, conversation, redis, queueId });
-    conversations = new ConversationCollector({
-      settings,
-      conversation,
-      redis,
-      queueId,
-      emit,
-      waitForRedis,
-      onUnavailable,
-      mailboxes,
-      ids,
-      cancelCheck,
-      payloads,
-      deliveries,
-      settlement,
-      onCollected: () => jobs.request('conversations'),
-    });
-    const publish = publisher.newTask.bind(publisher);
-    jobs.add(
-      'conversations',
-      new ConversationScheduler({ conversation, redis, queue, queueId, emit, mailboxes, publish }),
-    );
-  }
+/** Starts to collect and answer conversations. Returns undefined if the trigger has none. */
+function startConversations(
+  options: ConsumerContextOptions,
+  { stores, settling: { settlement, publisher } }: Parts,
+  deliveries: Deliveries,
+): ConversationCollector | undefined {
+  const { settings, conversation, redis, queueId, emit, jobs } = options;
+  if (!conversation) return undefined;
+  const { queue } = settings.topology;
+  const mailboxes = new Mailboxes({ settings, conversation, redis, queueId });
+  const collector = new ConversationCollector({
+    ...options,
+    ...stores,
+    conversation,
+    mailboxes,
+    deliveries,
+    settlement,
+    onCollected: () => jobs.request('conversations'),
+  });
+  const publish = publisher.newTask.bind(publisher);
+  jobs.add(
+    'conversations',
+    new ConversationScheduler({ conversation, redis, queue, queueId, emit, mailboxes, publish }),
+  );
+  return collector;
+}
+
+/** @param countInFlight returns how many deliveries are in flight, and how many of them are running */
+function startJobs(
+  options: ConsumerContextOptions,
+  { stores, pacing, taskLeases, admission, settling }: Parts,
+  settled: DeliveriesContext['settled'],
+  countInFlight: () => { running: number; all: number },
+): void {
+  const { settings, host, jobs } = options;
+  const { cancelCheck, lists, queueCounters } = stores;
+  const { driver, budgetGate } = admission;
   jobs.addAll({
     ...admission.jobs,
     ...settling.jobs,
-    controls: controls.job(),
+    controls: pacing.controls.job(),
     cancellations: cancelCheck.job(() =>
       Promise.all([driver.dropCanceled(), taskLeases.cancelCovered(host.reportsStarts === true)]),
     ),
-    outage: outageGate.job(),
+    outage: pacing.outageGate.job(),
     publications: host.wasPublished && budgetGate.publicationsJob(host.wasPublished),
     leases: renewalJob(taskLeases, settings.leaseMs / 3),
-    outcomes: outcomesJob(options, taskLeases, settling, path.settled),
-    joins: joinsJob(options, publisher),
+    outcomes: outcomesJob(options, taskLeases, settling, settled),
+    joins: joinsJob(options, settling.publisher),
     executionStops: executionStopsJob(options),
     resumes: resumesJob(options),
     lists: lists.flushJob(),
     listRepair: lists.repairJob(),
-    counters: queueCounters.job(() => ({
-      running,
-      all: deliveries.inFlight.size,
-      oldestSentAt: driver.oldestSentAt,
-    })),
+    counters: queueCounters.job(() => ({ ...countInFlight(), oldestSentAt: driver.oldestSentAt })),
   });
-  return {
-    ...path,
-    redis,
-    queueId,
-    jobs,
-    deliveries,
-    conversations,
-    autoPrefetch,
-    controls,
-    handBack,
-    publisher,
-  };
-}
-
-function createRuns(
-  { settings, redis, queueId, host, emit }: ConsumerContextOptions,
-  taskLeases: TaskLeases,
-  prefetch: () => number,
-): RunContext {
-  const runBatcher: RunBatcher = new RunBatcher(
-    settings,
-    prefetch,
-    (runs) => void startRuns(host, runs, () => runBatcher.isClosed),
-  );
-  return { settings, queueId, emit, signer: signerOf(redis), taskLeases, runBatcher };
 }

@@ -1,5 +1,6 @@
 import type { Job } from '../../../base/core/jobs';
-import type { Lease } from '../../../base/domain/task';
+import type { RetryLater, TaskOutcome } from '../../../base/domain/outcome';
+import type { Lease, Task } from '../../../base/domain/task';
 import type { LimitWait } from '../../../base/domain/waits';
 import { renewalJob } from '../../../base/redis/renewer';
 import type { LimitsOwner } from '../../../llm/rateLimiter/limitOwners';
@@ -46,9 +47,9 @@ export interface Admission {
   readonly driver: Driver;
   /** The gates (admission checks) that run after the task's lease has been acquired. */
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
-  /** Undefined if the consumer does not run in n8n. */
-  readonly waiterGate: WaiterGate | undefined;
   readonly budgetGate: BudgetGate;
+  /** Tells the gates that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
+  readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** The background jobs of the gates. A limit that is not set has no job. */
   readonly jobs: Partial<
     Record<
@@ -140,5 +141,9 @@ export function createAdmission(options: AdmissionOptions): Admission {
     jobs.reservations = renewalJob(reservations, RENEW_RESERVATIONS_MS);
   }
 
-  return { driver, leasedGates, waiterGate, budgetGate, jobs };
+  const postponed: Admission['postponed'] = (task, outcome) => {
+    if (outcome.needsSlot) waiterGate?.postponed(task);
+    return budgetGate.postponed(task, outcome);
+  };
+  return { driver, leasedGates, budgetGate, postponed, jobs };
 }

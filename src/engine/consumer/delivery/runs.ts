@@ -153,14 +153,14 @@ export class RunBatcher {
   constructor(
     private readonly settings: BatchSettings,
     private readonly slots: () => number,
-    private readonly start: (runs: readonly Run[]) => void,
+    private readonly start: (runs: readonly Run[], batcher: RunBatcher) => void,
   ) {}
 
   /** Adds a task to its open batch. If `alone` is true, starts the task immediately in its own execution instead. */
   add(run: Run, alone = false): void {
     if (this.isClosed) return run.abandon();
     const { batchSize, batchWaitMs, tenantAtOnce } = this.settings;
-    if (alone || batchSize === 1) return this.start([run]);
+    if (alone || batchSize === 1) return this.start([run], this);
     const key = batchKeyOf(run.item, this.settings);
     const batch = this.open.get(key) ?? {
       runs: [],
@@ -203,7 +203,7 @@ export class RunBatcher {
     const all = this.take(key);
     const ready = all.filter((run) => run.unsettled);
     for (const run of all) if (!run.unsettled) run.release();
-    if (ready.length > 0) this.start(ready);
+    if (ready.length > 0) this.start(ready, this);
   }
 
   private take(key: string): Run[] {

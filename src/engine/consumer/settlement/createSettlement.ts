@@ -14,7 +14,7 @@ import {
   declaredDelayMs,
 } from '../../../base/domain/settings';
 import type { Task, WorkflowName } from '../../../base/domain/task';
-import { GroupProgress } from '../../groups/progress';
+import type { GroupProgress } from '../../groups/progress';
 import { releaseOf } from '../../../base/messages/release';
 import { extendResult, loadResult } from '../../payloads/resultPayloads';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
@@ -52,6 +52,7 @@ export interface SettlementPartOptions {
   readonly queueCounters: QueueCounters;
   readonly ids: IdWriter;
   readonly lists: ListWriter;
+  readonly groupProgress: GroupProgress;
   readonly delayRoute: SettlementPublisherOptions['delayRoute'];
   readonly waitForRedis: WaitForRedis;
   readonly emit: EmitEvent;
@@ -83,17 +84,12 @@ export interface SettlementPart {
 
 export function createSettlement(options: SettlementPartOptions): SettlementPart {
   const { settings, redis, queue, queueId, host, workflow, emit } = options;
-  const { waitForRedis, onUnavailable, ids, lists } = options;
+  const { waitForRedis, ids, lists, groupProgress } = options;
   const onBrokerUnavailable = (error: AgentSwarmError) => {
     emit('unavailable', { server: 'rabbitmq', error: error.message });
     if (isMissing(error)) options.guard?.request();
   };
   const publisher = createPublisher(options, onBrokerUnavailable);
-  const groupProgress = new GroupProgress(
-    redis,
-    { refused: 'wait', onUnavailable },
-    settings.deadLetterPayloadMs,
-  );
   const callbacks = new Callbacks({
     settings: options.callbacks ?? NO_CALLBACKS,
     redis,
