@@ -63,6 +63,7 @@ const N8N_INTERNALS = [
     'nodeExecutionStack',
     'executeData',
     'parentNode',
+    '_streams',
   ]),
   {
     selector: 'MemberExpression[object.object.name="process"][object.property.name="env"]',
@@ -72,7 +73,7 @@ const N8N_INTERNALS = [
 
 const LANGCHAIN_INTERNALS = internals('langchain', [
   '_generate',
-  '_stream\\w+',
+  '_stream[A-Z]\\w+',
   '_llmType',
   '_convert\\w+',
   'lc_\\w+',
