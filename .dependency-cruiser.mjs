@@ -47,6 +47,7 @@ export const LEVELS = {
     ['langchain', 'activation'],
     ['executions'],
     ['metering'],
+    ['previousRelease'],
   ],
   'nodes/lib/n8nInternals': [
     ['access'],

@@ -1,3 +1,5 @@
+import '../lib/previousRelease/takeOver';
+
 import type { INodeType, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
 import { LEGACY_CHAT_MODEL, withLegacy } from '../lib/legacyForms/descriptions';

@@ -1,3 +1,5 @@
+import '../lib/previousRelease/takeOver';
+
 import {
   type IExecuteFunctions,
   type INodeExecutionData,

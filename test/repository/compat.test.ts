@@ -39,12 +39,13 @@ function problemOf(text: string): string | undefined {
   return undefined;
 }
 
-const marks = ['src', 'nodes', 'credentials'].flatMap((folder) =>
+const sources = ['src', 'nodes', 'credentials'].flatMap((folder) =>
   readdirSync(join(REPOSITORY, folder), { recursive: true, encoding: 'utf8' })
     .filter((file) => /\.(?:tsx?|lua)$/.test(file))
     .sort()
-    .flatMap((file) => marksIn(join(folder, file))),
+    .map((file) => join(folder, file)),
 );
+const marks = [...sources, 'gulpfile.js'].flatMap(marksIn);
 
 test.each(marks)('$text in $place is well-formed and not overdue', ({ text }) => {
   expect(problemOf(text)).toBeUndefined();

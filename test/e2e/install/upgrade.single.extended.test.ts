@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { getTask, queueIdOfQueue, withRedis } from '../../../src';
+import { startProvider } from '../../support/llm/provider';
 import { installPack } from '../../support/n8n/n8nPack';
 import { startOwning } from '../../support/process/owned';
 import { LAST_RELEASE, unpackRelease } from '../../support/releases/release';
@@ -9,15 +10,20 @@ import { startOwnN8n } from '../../support/n8n/sharedWorld';
 import { ACTION, chain, effectNode, REPOSITORY, TRIGGER } from '../../support/n8n/swarmWorld';
 import { temporaryFolder } from '../../support/process/temporaryFolder';
 import { eventually } from '../../support/time/until';
-import { type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
+import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
+import { chainRoot } from '../../support/workflows/agentWorld';
+import { readTask } from '../../support/workflows/shapes/publishedShape';
 
+const MODEL_LINK = { from: 'Model', to: 'Root', as: 'ai_languageModel' } as const;
 const PAGES = ['a', 'b', 'c'];
 
 const CURRENT = 'the current build';
 const packageOf = async (version: string) =>
   version === CURRENT ? REPOSITORY : await unpackRelease(version);
 
-/** Starts n8n with one version of the package. The returned `changeTo` function restarts n8n with another. */
+/**
+ * Starts n8n with one version of the package. `install` replaces its files with another, and `changeTo` also restarts.
+ */
 const startWithRelease = (version: string) =>
   startOwning(async ({ own, onStop, stop }) => {
     const folder = await temporaryFolder('n8n');
@@ -32,13 +38,16 @@ const startWithRelease = (version: string) =>
         packDist: undefined,
       }),
     );
-    const changeTo = async (next: string) => {
-      await world.n8n.stopProcess('main');
+    const install = async (next: string) => {
       await rm(installed, { recursive: true });
       await installPack(await packageOf(next), main);
+    };
+    const changeTo = async (next: string) => {
+      await world.n8n.stopProcess('main');
+      await install(next);
       await world.n8n.restartMain();
     };
-    return { ...world, changeTo, stop };
+    return { ...world, install, changeTo, onStop, stop };
   });
 
 let world: Awaited<ReturnType<typeof startWithRelease>>;
@@ -115,5 +124,52 @@ test.each(CHANGES)(
         expect(await getTask(redis, { queueId, key: 'plan' })).toMatchObject({ state: 'done' });
       }),
     );
+  },
+);
+
+test.each(['no node', 'only the trigger', 'only Agent Swarm', 'all its nodes'])(
+  'the previous release, which has loaded %s, meters each request once between the installation and its restart',
+  async (loaded) => {
+    world = await startWithRelease(LAST_RELEASE);
+    const { n8n, plain } = world;
+    const provider = await startProvider();
+    world.onStop(() => provider.stop());
+    const data = { apiKey: 'any', url: provider.url };
+    const openAi = await n8n.api.createCredential({ name: 'model', type: 'openAiApi', data });
+    const node = nodesOf(world.credentials, world.witness.url);
+    const released = (one: NodeDraft) => ({ ...one, typeVersion: 4 });
+    const trigger = (name: string, more = {}) => released(node.trigger(name, more));
+    const progress = released(node.task('Progress', 'reportProgress', { message: 'Working' }));
+    /** Publishes the nodes in sequence, with a model for the node named Root. */
+    const publishLine = (name: string, nodes: NodeDraft[]) => {
+      const links = [...inTurn(...nodes.map((one) => one.name)), MODEL_LINK];
+      return publish(n8n, draft(name, [...nodes, node.model(openAi)], links));
+    };
+    const publishWorker = async () => {
+      const inner = await publishLine('inner', [node.called(), chainRoot()]);
+      const outer = await publishLine('outer', [node.called(), chainRoot(), node.call(inner.id)]);
+      const first = trigger('work', { dataSchema: '{"required":["text"]}' });
+      await publishLine('worker', [first, node.call(outer.id), progress, chainRoot()]);
+    };
+
+    if (loaded === 'only the trigger') await publishLine('idle', [trigger('idle'), chainRoot()]);
+    if (loaded === 'only Agent Swarm') {
+      await publishLine('idle', [node.webhook('idle'), progress, chainRoot()]);
+    }
+    if (loaded === 'all its nodes') await publishWorker();
+    await world.install(CURRENT);
+    if (loaded !== 'all its nodes') await publishWorker();
+
+    // The first task may start on the previous release. The second starts after the current build has taken over.
+    for (const key of ['first', 'second']) {
+      await plain.publish('work', { task_id: key, intent: 'work', data: { text: key } });
+      await eventually(async () =>
+        expect(await readTask(world, 'work', key)).toMatchObject({ state: 'done' }),
+      );
+      const task = await readTask(world, 'work', key);
+      expect(task).toMatchObject({ key, failed_attempts: 0, usage: { calls: 3 } });
+      expect(task?.usage).not.toHaveProperty('unmetered_nodes');
+    }
+    expect(provider.calls).toHaveLength(6);
   },
 );

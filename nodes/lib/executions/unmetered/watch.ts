@@ -104,6 +104,16 @@ export async function watchPaidNodes(
 }
 
 /**
+ * Starts no watch in a sub-workflow that the previous release already watches in this process.
+ *
+ * @compat 1.3.0 peer
+ */
+export function leaveUnwatched(context: Context): void {
+  const record = recordOf(context);
+  if (record) watches.set(record, undefined);
+}
+
+/**
  * Returns whether this node runs in a sub-workflow and ends the calling workflow's task, as the Complete operation
  * does.
  */

@@ -2,7 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
+import { installPack } from '../../../support/n8n/n8nPack';
 import { type Child, startChild } from '../../../support/process/childProcess';
+import { unpackRelease } from '../../../support/releases/release';
 import { integrationServers } from '../../../support/servers/integrationServers';
 import { node24 } from '../../../support/process/programs';
 import { redisFlags } from '../../../support/servers/redisAddress';
@@ -18,6 +20,9 @@ let url: string;
 beforeEach(async () => {
   await world.plain.declare('work');
   folder = await mkdtemp(join(tmpdir(), 'intake-'));
+});
+
+async function serve(program = CLI_PROGRAM) {
   const intake = join(folder, 'intake.json');
   const shop = { key_env: 'SHOP_KEY', tenant: 'acme' };
   const settings = { queues: { work: {} }, clients: { shop } };
@@ -26,14 +31,15 @@ beforeEach(async () => {
     name: 'agent-swarm serve',
     command: node24(),
     args: [
-      ...[CLI_PROGRAM, 'serve', '--no-page'],
+      ...[program, 'serve', '--no-page'],
       ...['--listen', '127.0.0.1:0', '--intake', intake, '--prefix', world.keys.prefix],
       ...['--rabbitmq', world.vhostUrl, ...redisFlags(integrationServers().redis)],
     ],
     env: { ...process.env, SHOP_KEY: KEY },
   });
   url = (await server.waitForLine(/^http:/)).trim();
-});
+}
+
 afterEach(async () => {
   expect(await server.stop()).toMatchObject({ code: 0 });
   await rm(folder, { recursive: true });
@@ -58,6 +64,7 @@ test.each([
 ])(
   'the server keeps responding to other requests while it parses %s',
   async (_what, status, body) => {
+    await serve();
     let isAnswered = false;
     const answer = post(body).finally(() => (isAnswered = true));
     let others = 0;
@@ -69,6 +76,7 @@ test.each([
 );
 
 test('a large task is validated and published like any other task', async () => {
+  await serve();
   const data = { text: 'ä'.repeat(100_000) };
   expect(await post(JSON.stringify({ intent: 'a', tenant: 'other', data }))).toMatchObject({
     status: 202,
@@ -87,4 +95,13 @@ test('a large task is validated and published like any other task', async () => 
       json: { error: 'invalid_input', field },
     });
   }
+});
+
+test('a server of the previous release accepts its first large task after the current build was installed over it', async () => {
+  const installed = await installPack(await unpackRelease(), folder);
+  await serve(join(installed, 'dist/src/cli/main.js'));
+  await rm(installed, { recursive: true });
+  await installPack(join(__dirname, '../../../..'), folder);
+  expect(await post(taskWithKeys())).toMatchObject({ status: 202 });
+  await world.plain.waitForDepth('work', 1);
 });
