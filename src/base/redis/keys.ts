@@ -165,7 +165,8 @@ export class Keys {
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;
   /**
-   * Hash: assigns each overflow queue to the tenant or idempotency key whose tasks it holds. See `lendOverflowQueues.lua`.
+   * Hash: assigns each overflow queue to the tenant or idempotency key whose tasks it holds. See
+   * `lendOverflowQueues.lua`.
    */
   readonly overflowQueues = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
   /** The keys of every conversation script. See `shared/conversation.lua`. */

@@ -98,8 +98,8 @@ export type TargetTask = Located & {
  * Returns a function that finds the task that an input item refers to. That function returns `'test'` if the item is
  * test data from the n8n editor, and so has no real task.
  *
- * @param access what the operation does with the task. For `change`, every delivery token in a manual test run counts as
- *   test data, so that the test cannot change a real task.
+ * @param access what the operation does with the task. For `change`, every delivery token in a manual test run counts
+ *   as test data, so that the test cannot change a real task.
  */
 export function readTarget(
   { context, values, finder, reach }: OperationContext<TargetField>,

@@ -48,7 +48,9 @@ export interface Admission {
   /** The gates (admission checks) that run after the task's lease has been acquired. */
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
   readonly budgetGate: BudgetGate;
-  /** Tells the gates that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
+  /**
+   * Tells the gates that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply.
+   */
   readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** The background jobs of the gates. A limit that is not set has no job. */
   readonly jobs: Partial<

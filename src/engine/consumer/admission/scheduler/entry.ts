@@ -55,7 +55,7 @@ export class Entry {
   waitsFor: DeliveryWait | undefined;
   /** When the current wait ends with a requeue. */
   until = Infinity;
-  /** The backlog. A message that is moved or requeued carries it, so that it keeps its place when it returns. */
+  /** A message that is moved or requeued carries this key, so that it keeps its place when it returns. */
   backlogKey: string | undefined;
   /** The delivery's number in the order of arrival. */
   number = 0;
