@@ -7,7 +7,8 @@
  * - A cancellation can arrive at any time (`cancelQueried`).
  * - A hook in the executing process reports when the execution ends or suspends at a Wait node (`followExecution`).
  * - n8n reports the same two events to the trigger, if the trigger's process is still alive (`RunHost.start`).
- * - After a Wait node, n8n may not notify the trigger. The end is then read from the saved execution (`WaitingTasks`).
+ * - After a Wait node, n8n may not notify the trigger. The end is then read from the saved execution
+ *   (`WaitNodePoller`).
  * - The task timeout fires if no end is reported in time (`Run`, or `followExecution` if the trigger has died).
  *
  * If the sources disagree:

@@ -35,7 +35,7 @@ interface FollowUpOptions {
 export function outcomesJob(
   { settings: { leaseMs }, redis, queueId }: FollowUpOptions,
   taskLeases: TaskLeases,
-  { settlement, groupProgress, waitingTasks }: SettlementPart,
+  { settlement, groupProgress, waitNodePoller }: SettlementPart,
   settled: DeliveriesContext['settled'],
 ): Job {
   const pendingOutcomes = new PendingOutcomes({
@@ -49,7 +49,7 @@ export function outcomesJob(
       settled(task.messageId, result);
       // Stop tracking the task as suspended. Otherwise its entry would remain until the next check, up to an hour
       // later.
-      if (result.kind !== 'waiting') await waitingTasks.remove(task.key);
+      if (result.kind !== 'waiting') await waitNodePoller.remove(task.key);
     },
   });
   return {

@@ -28,7 +28,7 @@ import { signerOf } from '../../../base/redis/signingKeys';
 import { callbackFollowersJob, deriveSuccessorKey } from '../../tasks/outcomes/callbackFollowers';
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
 import { TaskStateStore } from '../../tasks/lifecycle/taskState';
-import { WaitingTasks } from '../../tasks/execution/waitNodePoller';
+import { WaitNodePoller } from '../../tasks/execution/waitNodePoller';
 import { decideNextState } from './retryPolicy';
 import { Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
@@ -76,9 +76,9 @@ export interface SettlementPart {
   readonly publisher: SettlementPublisher;
   readonly groupProgress: GroupProgress;
   readonly callbacks: Callbacks;
-  readonly waitingTasks: WaitingTasks;
+  readonly waitNodePoller: WaitNodePoller;
   readonly jobs: Partial<
-    Record<'callbacks' | 'callbackFollowers' | 'waitingTasks' | 'releasedRetries', Job>
+    Record<'callbacks' | 'callbackFollowers' | 'waitNodePoller' | 'releasedRetries', Job>
   >;
 }
 
@@ -105,7 +105,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     },
   });
   const waitLimitMs = roundDelay(settings.waitLimitMs);
-  const waitingTasks = createWaitingTasks(options, waitLimitMs);
+  const waitNodePoller = createWaitNodePoller(options, waitLimitMs);
   const settlement = new Settlement({
     redis,
     queue,
@@ -144,14 +144,14 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
         refused: 'wait',
         onUnavailable: onBrokerUnavailable,
       }),
-    suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitingTasks.add(key, untilMs)),
+    suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitNodePoller.add(key, untilMs)),
   });
   const jobs = {
     callbacks: callbacks.job(),
     callbackFollowers: callbacks.mayCall
       ? callbackFollowersJob(redis, queueId, callbacks)
       : undefined,
-    waitingTasks,
+    waitNodePoller,
     releasedRetries: releasedRetriesJob({
       redis,
       queueId,
@@ -159,7 +159,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
       publish: (task, retry) => publisher.retry(task, retry),
     }),
   };
-  return { settlement, publisher, groupProgress, callbacks, waitingTasks, jobs };
+  return { settlement, publisher, groupProgress, callbacks, waitNodePoller, jobs };
 }
 
 function createPublisher(
@@ -198,9 +198,9 @@ function createPublisher(
   });
 }
 
-function createWaitingTasks(options: SettlementPartOptions, waitLimitMs: number): WaitingTasks {
+function createWaitNodePoller(options: SettlementPartOptions, waitLimitMs: number): WaitNodePoller {
   const { settings, redis, queueId, host, queueCounters, emit } = options;
-  return new WaitingTasks({
+  return new WaitNodePoller({
     redis,
     queueId,
     host,

@@ -54,7 +54,7 @@ const JOBS = {
   /** Passes on the outcomes that nodes report, and settles those reported after a Wait node. */
   outcomes: 'idle',
   /** Detects the end of executions that waited at a Wait node. */
-  waitingTasks: 'idle',
+  waitNodePoller: 'idle',
   /** Stops the executions of canceled tasks. */
   executionStops: 'idle',
   /** Publishes retries early, after Retry Now or an outage. */

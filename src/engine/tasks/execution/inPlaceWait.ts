@@ -15,7 +15,7 @@ import { recordOutcome, reportExecutionEnd } from '../outcomes/reportOutcome';
  * - The setting "Max Wait at a Wait Node" applies instead of "Task Timeout".
  *
  * Unlike a suspended execution, such an execution dies with its process. It therefore sends heartbeats until it ends or
- * is suspended. If the heartbeats stop before then, `WaitingTasks` fails the attempt.
+ * is suspended. If the heartbeats stop before then, `WaitNodePoller` fails the attempt.
  */
 
 /** A heartbeat is overdue after this many lease durations. */
@@ -61,7 +61,7 @@ export class InPlaceWait {
     if (this.isReported) return;
     const { leaseMs, onBegin } = this.options;
     const beat = () => this.withRedis((redis) => this.record(redis, HEARTBEAT_LEASES * leaseMs));
-    // Send a heartbeat before reporting that the execution is waiting. `WaitingTasks` treats a waiting execution
+    // Send a heartbeat before reporting that the execution is waiting. `WaitNodePoller` treats a waiting execution
     // without a heartbeat as suspended, and would poll n8n's database for its result while it is still running.
     await beat();
     if (this.isStopped) return;

@@ -59,7 +59,7 @@ const VANISHED: SavedEnd = {
  *
  * Some executions stay in memory while they wait. They report their own end, so only their heartbeat is checked.
  */
-export class WaitingTasks implements Job {
+export class WaitNodePoller implements Job {
   readonly everyMs: number;
   /** The expiry of each heartbeat that was already overdue at the previous check, by task key. */
   private readonly overdue = new Map<string, number>();

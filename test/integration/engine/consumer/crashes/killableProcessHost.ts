@@ -1,7 +1,7 @@
 import type { RunEnd } from '../../../../../src/base/domain/outcome';
 import { Consumer } from '../../../../../src/engine/consumer/consumer';
 import type { ConsumerStart } from '../../../../../src/engine/consumer/wiring';
-import { WaitingTasks } from '../../../../../src/engine/tasks/execution/waitNodePoller';
+import { WaitNodePoller } from '../../../../../src/engine/tasks/execution/waitNodePoller';
 import { endOf } from './cases';
 
 /** The start options of a consumer, which the test sends to the child process over IPC. */
@@ -20,7 +20,7 @@ export type Report =
 
 // The test kills this process after a fixed number of Redis and RabbitMQ calls. Disable the periodic check of waiting
 // tasks, whose `scheduleCheck` calls would upset that count. Replacement consumers still run the check.
-WaitingTasks.prototype.run = () => Promise.resolve();
+WaitNodePoller.prototype.run = () => Promise.resolve();
 
 const report = (one: Report) => process.send?.(one);
 
