@@ -193,10 +193,10 @@ export async function startEngine({ cheapIsolates = false } = {}): Promise<Engin
 /** The nodes under test run from `dist`, so their connections belong to the modules there, not to those in `src`. */
 async function closeConnections(): Promise<void> {
   await (
-    built('./rabbitmq/publisher') as { closeIdlePublishers(): Promise<void> }
+    built('./base/rabbitmq/publisher') as { closeIdlePublishers(): Promise<void> }
   ).closeIdlePublishers();
   await (
-    built('./redis/client') as { closeIdleRedisClients(): Promise<void> }
+    built('./base/redis/client') as { closeIdleRedisClients(): Promise<void> }
   ).closeIdleRedisClients();
 }
 
