@@ -67,7 +67,8 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
     callbacks: callbackSettings(context),
   };
   return async (readServers, connect, start) => {
-    // Without RabbitMQ in the credential, `readBrokerSettings` throws the error that names the field.
+    // `broker` is undefined if the credential has no RabbitMQ hosts. `readBrokerSettings` then throws an error that
+    // tells the user to fill them in.
     const { redis, broker = await readBrokerSettings(context) } = await readServers();
     const { rateLimit } = settings;
     if (connect === 'fail_fast' && rateLimit && !rateLimit.initialLimits) {

@@ -5,15 +5,15 @@ import * as adoption from '../metering/adoptExecution';
 import { ExecutionMeter } from '../metering/executionMeter';
 
 /*
- * What the execution hook of a running 1.3.0 gets when it first loads `adoptExecution` after this release was
- * installed. The build forwards the earlier path to this file.
+ * Adapts `metering/adoptExecution` to the execution hook of a running 1.3.0. That hook loads the module on first use,
+ * possibly after this release was installed. The build forwards the module's earlier path to this file.
  *
  * @compat 1.3.0 peer
  */
 
 export const { failWithCallee } = adoption;
 
-/** The meters that stand in for one of 1.3.0. That release watches all sub-workflows of their executions. */
+/** The meters that replace a meter of 1.3.0. In their sub-workflows, 1.3.0 already watches for unmetered nodes. */
 const standIns = new WeakSet<ExecutionMeter>();
 
 export const adoptExecution: typeof adoption.adoptExecution = (context, origin) => {
@@ -22,10 +22,11 @@ export const adoptExecution: typeof adoption.adoptExecution = (context, origin) 
   return adoption.adoptExecution(context, { plan: origin.plan, inherited });
 };
 
-/** Replaces a meter of 1.3.0, whose methods differ. */
+/** Returns a meter of this release. A meter of 1.3.0 has different methods, and is therefore converted. */
 function toCurrent(meter: Pick<ExecutionMeter, 'plan' | 'redis' | 'digest'>): ExecutionMeter {
   if (meter instanceof ExecutionMeter) return meter;
-  // Keep the digest, which shows whether a node has changed the plan since the caller started.
+  // Copy the original digest of the metering plan. `adoptExecution` uses it to reject a plan that a node has changed,
+  // and a newly computed digest would hide such a change.
   const standIn = Object.assign(new ExecutionMeter(meter.plan, meter.redis), {
     digest: meter.digest,
   });

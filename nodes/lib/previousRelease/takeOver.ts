@@ -24,22 +24,24 @@ function takeOver(): void {
     (module): module is NodeJS.Module =>
       module?.loaded === true && module.id.startsWith(DIST + sep),
   );
-  // Only 1.3.0 has this folder, and each of its nodes and hooks loads from it.
+  // Detect a running 1.3.0: all its nodes and hooks load files from `nodes/internals`, which this release lacks.
   if (!earlier.some(({ id }) => id.startsWith(join(DIST, 'nodes/internals/')))) return;
 
   const callerMeters = cached('nodes/metering/callerMeters.js');
   const metering = cached('nodes/metering/meterExecution.js')?.exports as
     { meterOf(context: object): unknown } | undefined;
-  // Otherwise the files of this release would get the earlier module at a path that both have, such as `src/internal`.
+  // Remove the modules of 1.3.0 from Node's cache. Both releases have paths such as `src/internal`, for which `require`
+  // would otherwise return the code of 1.3.0 to the files of this release.
   for (const { id } of earlier) Reflect.deleteProperty(require.cache, id);
-  // The hook of 1.3.0 stays installed, and looks in this map for the meter that a sub-workflow inherits.
+  // Share `callerMeters` between the releases. The execution hook of 1.3.0 stays installed, and looks there for the
+  // meter that a sub-workflow inherits from its caller.
   if (callerMeters) require.cache[join(DIST, 'nodes/lib/metering/callerMeters.js')] = callerMeters;
   for (const node of earlier.filter(({ id }) => id.endsWith('.node.js'))) {
     redirect(node, (context) => metering?.meterOf(context) !== undefined);
   }
 }
 
-/** Makes a node that n8n has already loaded run the code of this release, except in executions that `stay`. */
+/** Makes a node that n8n has already loaded run the code of this release, unless `stays` is true for the execution. */
 function redirect({ id, exports }: NodeJS.Module, stays: (context: object) => boolean): void {
   const prototypeIn = (from: unknown) =>
     (from as NodeExports)[basename(id, '.node.js')]?.prototype ?? {};
@@ -48,7 +50,7 @@ function redirect({ id, exports }: NodeJS.Module, stays: (context: object) => bo
     const earlier = prototype[name];
     if (!earlier) continue;
     prototype[name] = function (...args) {
-      // eslint-disable-next-line @typescript-eslint/no-require-imports -- the file is that of this release by now
+      // eslint-disable-next-line @typescript-eslint/no-require-imports -- the same path now has this release
       return (stays(this) ? earlier : prototypeIn(require(id))[name])?.apply(this, args);
     };
   }

@@ -1,6 +1,6 @@
-/** What every interface says about a problem. */
+/** The description of a problem, as the dashboard, the CLI and alerts show it. */
 export interface Wording {
-  /** Describes the current state. If the condition is `ok`, this is the text of the resolved alert. */
+  /** Describes the current state. After the problem has ended, this is the text of the alert that reports its end. */
   readonly text: string;
   /** Sentences that follow `text`, such as the last error. */
   readonly detail?: string | undefined;

@@ -74,7 +74,7 @@ export interface ConsumerStart {
   readonly trigger?: string;
   /** The name of the trigger's node. */
   readonly node?: string;
-  /** ID of the n8n installation. Needed because the same workflow may be published in several installations. */
+  /** The ID of the n8n installation. It tells apart the same workflow in installations that share Redis. */
   readonly instance?: string;
   readonly emit: EmitEvent;
   /** The callback allowlists and secrets. If absent, no callbacks are sent. */
@@ -158,7 +158,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
   };
 }
 
-/** What the queue keeps in Redis, and how to wait for Redis. */
+/** The components that read and write the queue's data in Redis, and the retry for an unavailable Redis. */
 interface Stores {
   readonly waitForRedis: WaitForRedis;
   readonly onUnavailable: (error: unknown) => void;

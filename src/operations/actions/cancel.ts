@@ -23,9 +23,9 @@ import { type Operator, queueRequest, type Report } from './operator';
 /** What happens to the executions of canceled tasks. */
 export type Stop =
   | { readonly kind: 'none' }
-  /** They only lose their LLM requests, as before node version 4. */
+  /** Only the executions' LLM requests are aborted, as before node version 4. */
   | { readonly kind: 'abort_requests' }
-  /** They end, apart from those whose IDs are in `spared`. */
+  /** The executions are stopped, except those whose IDs are in `spared`. */
   | { readonly kind: 'end_executions'; readonly spared: readonly string[] };
 
 export const NO_STOP: Stop = { kind: 'none' };

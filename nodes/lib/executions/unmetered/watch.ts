@@ -104,7 +104,7 @@ export async function watchPaidNodes(
 }
 
 /**
- * Starts no watch in a sub-workflow that the previous release already watches in this process.
+ * Prevents a second watch for unmetered nodes in a sub-workflow that the previous release already watches.
  *
  * @compat 1.3.0 peer
  */

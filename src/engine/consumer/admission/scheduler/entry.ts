@@ -6,7 +6,7 @@ export interface Demand {
   readonly wait: LimitWait;
   /** Names the line of the tasks that compete for the same permits. */
   readonly line: string;
-  /** The backlog in which the task waits for the permit. */
+  /** The key of the backlog that the task joins while it waits for the permit. */
   readonly backlogKey: string;
   /** How many permits this process may hold. The scheduler counts them, so the limit survives a data loss in Redis. */
   readonly atOnce: number;
@@ -27,7 +27,7 @@ export interface Demand {
 /** What the scheduler needs to know about a delivery. None of it changes. */
 export interface Arrival {
   readonly key: string;
-  /** The backlog in which the task waits for its key. */
+  /** The key of the backlog that the task joins while another task uses its idempotency key. */
   readonly keyBacklog: string;
   readonly fingerprint: string;
   readonly rank: Rank;
@@ -38,7 +38,7 @@ export interface Arrival {
   readonly isUrgent: boolean;
   readonly isRetry: boolean;
   readonly isRedelivered: boolean;
-  /** The backlog in which an earlier delivery of the message waited. */
+  /** The key of the backlog in which the task waited before it was requeued or moved, such as `tenant:acme`. */
   readonly waitedIn: string | undefined;
   /** The overflow queue from which the delivery came. */
   readonly fromOverflowQueue: string | undefined;

@@ -64,7 +64,7 @@ class QueueState {
   constructor(readonly name: string) {}
 }
 
-/** What this part needs from the rest of the scheduler. */
+/** What the handling of overflow queues needs from the rest of the scheduler. */
 interface Lines<E extends Entry> {
   issue(command: Command<E>): void;
   evict(entry: E, exit: Requeue | Spill): void;
@@ -132,7 +132,7 @@ export class Overflow<E extends Entry> {
     return !mayBeEarlier || isBehind(entry, overflowQueue) ? overflowQueue.name : undefined;
   }
 
-  /** Returns the overflow queue of the entry's key, if it may hold earlier tasks. */
+  /** Returns the overflow queue for the entry's idempotency key, if it may hold tasks that must run first. */
   keyQueueAhead(entry: E): string | undefined {
     const overflowQueue = this.queueOf(entry.arrival.keyBacklog);
     return overflowQueue && isBehind(entry, overflowQueue) ? overflowQueue.name : undefined;
@@ -185,7 +185,10 @@ export class Overflow<E extends Entry> {
       this.returning.set(backlogKey, this.surroundings.now() + RENEWAL_PAUSE_MS);
   }
 
-  /** Called when the entry runs or is closed. */
+  /**
+   * Stops tracking an entry that no longer waits in this process. If the entry was being moved to an overflow queue,
+   * tells that queue's reader that a message has arrived.
+   */
   forget(entry: E): void {
     this.sourceOf(entry)?.pulled.delete(entry);
     const overflowQueue = entry.backlogKey === undefined ? undefined : this.moving.get(entry);

@@ -1,4 +1,5 @@
--- Writes a task's attempt history, which `records/historyEntries.ts` reads. Requires `redis/clock` and `redis/fields`.
+-- Writes a task's attempt history, which `records/historyEntries.ts` reads. Requires `base/redis/clock` and
+-- `base/redis/fields`.
 --
 -- `add_to_history(key, entry)` appends a JSON entry. A history that has reached `MAX_HISTORY` bytes is cleared first,
 -- because the latest entries are the most useful.
