@@ -8,7 +8,7 @@ import { listFolder } from '../support/data/repositoryFiles';
 const ROOT = join(__dirname, '../..');
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
 
-const NOT_WRITTEN = ['.git', 'node_modules', 'dist', 'coverage'];
+const NOT_WRITTEN = ['.git', 'node_modules', 'dist', 'coverage', 'test-results'];
 function filesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true })
     .filter(({ name }) => !NOT_WRITTEN.includes(name) && !/\.(png|tgz|gz)$/.test(name))
