@@ -148,7 +148,9 @@ describe('dispatch', () => {
       ]);
       expect(results[0]).toMatchObject({ error: { code: 'nacked' } });
       expect(results.map(({ ok }) => ok)).toEqual([false, false, false, false]);
-      expect(await world.keys.keys()).toEqual([]);
+      // The client writes the signing secrets back every few seconds, so they can reappear after `clear`.
+      const left = await world.keys.keys();
+      expect(left.filter((key) => !key.endsWith(':signing-keys'))).toEqual([]);
     });
 
     it('cannot be dispatched while Redis is unavailable, but other items are still sent', async () => {
