@@ -6,7 +6,7 @@ import { memoize } from '../../../src/internal';
  * All node versions, oldest first. A node keeps the version that it was created with, so a change to the behaviour or
  * the defaults of a released version needs a new version.
  */
-export const VERSIONS = [1, 2, 2.1, 3, 4];
+export const VERSIONS = [1, 2, 2.1, 3, 4, 5];
 
 /** The version that newly added nodes get. */
 export const CURRENT_VERSION = Math.max(...VERSIONS);
@@ -154,7 +154,23 @@ const SINCE = {
   retriesFromFailedNode: 4,
   /** The trigger's Retries, Broker Tuning and Tenants, and Max Cost per Swarm of Run in Parallel, are outside Options. */
   hasSections: 4,
+
+  /** The options in `NEW_DEFAULTS` have their new default. Other files ask `defaultOf`, so that the option decides. */
+  hasNewDefaults: 5,
 } as const;
+
+/**
+ * The options whose default changes in version 5, by parameter name. Version 5 has no behaviour of its own: with the
+ * same values in these options, it works like version 4.
+ */
+export const NEW_DEFAULTS = {} as const satisfies Record<string, ChangedDefault>;
+
+interface ChangedDefault {
+  readonly earlier: string | boolean;
+  readonly now: string | boolean;
+}
+
+type ChangedOption = keyof typeof NEW_DEFAULTS;
 
 export type Difference = keyof typeof SINCE;
 
@@ -168,6 +184,20 @@ const behaviourAt = memoize((version: number) =>
 /** Returns which differences apply to one of this package's nodes. */
 export function behaviourOf({ typeVersion }: Pick<INode, 'typeVersion'>): Behaviour {
   return behaviourAt(typeVersion) as Behaviour;
+}
+
+/** Returns the value that an option has in a node until the user sets it. */
+export function defaultOf<O extends ChangedOption>(
+  node: Pick<INode, 'typeVersion'>,
+  option: O,
+): (typeof NEW_DEFAULTS)[O][keyof ChangedDefault] {
+  return NEW_DEFAULTS[option][behaviourOf(node).hasNewDefaults ? 'now' : 'earlier'];
+}
+
+/** The defaults of an option, as properties of its field. */
+export function defaultsOf(option: ChangedOption) {
+  const { earlier, now }: ChangedDefault = NEW_DEFAULTS[option];
+  return { default: earlier, newDefault: { since: 'hasNewDefaults', value: now } } as const;
 }
 
 export const versionsWith = (difference: Difference): number[] =>

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 
 import {
   type INode,
@@ -9,7 +10,8 @@ import {
   Workflow,
 } from 'n8n-workflow';
 
-import { behaviourOf } from '../../../nodes/lib/forms/versions';
+import { flattenFields } from '../../../nodes/lib/forms/fields';
+import { behaviourOf, NEW_DEFAULTS } from '../../../nodes/lib/forms/versions';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
 import { fieldsIn } from '../../support/nodes/nodeVersions';
 import {
@@ -19,9 +21,9 @@ import {
   unpackRelease,
 } from '../../support/releases/release';
 
-test.each(NODE_TYPES)('a new $description.displayName node gets version 4', ({ description }) => {
+test.each(NODE_TYPES)('a new $description.displayName node gets version 5', ({ description }) => {
   // The editor uses `defaultVersion`, or else the last entry of `version`.
-  expect(description.defaultVersion ?? [description.version].flat().at(-1)).toBe(4);
+  expect(description.defaultVersion ?? [description.version].flat().at(-1)).toBe(5);
 });
 
 // All versions of a node must share one description. When a node is used as a tool, n8n 2.0 ignores the version and
@@ -29,11 +31,11 @@ test.each(NODE_TYPES)('a new $description.displayName node gets version 4', ({ d
 test('one description serves all node versions', () => {
   const versions = NODE_TYPES.map(({ description }) => [description.name, description.version]);
   expect(Object.fromEntries(versions)).toEqual({
-    agentSwarm: [1, 2, 2.1, 3, 4],
-    agentSwarmTrigger: [1, 2, 2.1, 3, 4],
-    agentSwarmMonitorTrigger: [1, 2, 2.1, 3, 4],
-    rateLimitedChatModel: [1, 2, 2.1, 3, 4],
-    runInParallel: [2, 2.1, 3, 4],
+    agentSwarm: [1, 2, 2.1, 3, 4, 5],
+    agentSwarmTrigger: [1, 2, 2.1, 3, 4, 5],
+    agentSwarmMonitorTrigger: [1, 2, 2.1, 3, 4, 5],
+    rateLimitedChatModel: [1, 2, 2.1, 3, 4, 5],
+    runInParallel: [2, 2.1, 3, 4, 5],
   });
 });
 
@@ -44,6 +46,30 @@ test.each(NODE_TYPES)(
     expect(fieldsIn(4, credentials)).toEqual(fieldsIn(3, credentials));
   },
 );
+
+describe('node version 5', () => {
+  test('has no behaviour that an option does not show', () => {
+    expect(behaviourOf({ typeVersion: 5 })).toEqual({
+      ...behaviourOf({ typeVersion: 4 }),
+      hasNewDefaults: true,
+    });
+  });
+
+  test('has the fields of version 4, and other defaults only where its table says so', () => {
+    const defaultsIn = (version: number) =>
+      NODE_TYPES.flatMap(({ description }) =>
+        flattenFields(fieldsIn(version, description.properties)),
+      ).map((field) => ({ name: field.name, value: field.default }));
+    const [earlier, now] = [defaultsIn(4), defaultsIn(5)];
+    expect(now.map(({ name }) => name)).toEqual(earlier.map(({ name }) => name));
+    const changed = now.flatMap(({ name, value }, at) =>
+      isDeepStrictEqual(value, earlier[at]?.value)
+        ? []
+        : [[name, { earlier: earlier[at]?.value, now: value }]],
+    );
+    expect(Object.fromEntries(changed)).toEqual(NEW_DEFAULTS);
+  });
+});
 
 /** What each released node version changed. A new difference starts in a version that is not released yet. */
 const RELEASED_DIFFERENCES: readonly [version: number, names: string][] = [

@@ -29,6 +29,7 @@ const BEHAVIOUR = [
   { version: 2.1, ...VERSION_2_1 },
   { version: 3, ...VERSION_2_1 },
   { version: 4, ...VERSION_2_1, cancelStopsItself: false },
+  { version: 5, ...VERSION_2_1, cancelStopsItself: false },
 ];
 
 const PACKAGE = 'n8n-nodes-agent-swarm';

@@ -12,15 +12,15 @@ const merged = (form: Form) =>
     { versions: LEGACY_VERSIONS, credentials: [], properties: () => [] },
   );
 
-test('a field of the current form is declared once for versions 3 and 4, unless its own condition excludes them', () => {
+test('a field of the current form is declared once for versions 3 to 5, unless its own condition excludes them', () => {
   const { properties } = merged({
     plain: field.flag('Plain', ''),
     added: field.flag('Added', '', { show: since('limitsRounds') }),
     removed: field.flag('Removed', '', { show: before('metersRequests') }),
   });
   expect(properties.map(({ name, displayOptions }) => [name, displayOptions?.show])).toEqual([
-    ['plain', { '@version': [3, 4] }],
-    ['added', { '@version': [3, 4] }],
+    ['plain', { '@version': [3, 4, 5] }],
+    ['added', { '@version': [3, 4, 5] }],
     ['removed', { '@version': [] }],
   ]);
 });
