@@ -48,6 +48,11 @@ const errorSchema = z.object({
   refusal: z.enum(REFUSALS).optional(),
   /** The retry delay that the server requested, in ms. */
   retryAfterMs: z.number().optional(),
+  /**
+   * Set if the refusal is for a quota that renews once a day. `resetsAt` is Unix time in ms, if the service says or
+   * documents it.
+   */
+  dailyQuota: z.object({ resetsAt: z.number().optional() }).optional(),
   /** What to change in the workflow. Set only if every attempt would end with this error. */
   remedy: z.string().optional(),
 });
