@@ -152,7 +152,7 @@ export class Keys {
     };
   }
 
-  /** Hash and channel: the spent budgets that hold the queue or its tenants. See `budgetHolds.lua`. */
+  /** Hash and channel: the spent budgets that hold the queue or its tenants. See `queueHolds.lua`. */
   readonly budgetHolds = (queueId: string) => `${this.ofQueue(queueId)}:budget-holds`;
   /** Sorted set: the tasks that a budget has held, scored by since when (Unix time in ms). See `heldTasks.ts`. */
   readonly heldTasks = (queueId: string) => `${this.ofQueue(queueId)}:held-tasks`;

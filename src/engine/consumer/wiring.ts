@@ -253,7 +253,7 @@ function createDeliveryPath(
 ): DeliveriesContext {
   const { settings, broker, redis, queueId, emit } = options;
   const { waitForRedis, setAside, cancelCheck, payloads, lists, queueCounters } = parts.stores;
-  const { driver, leasedGates, budgetGate } = parts.admission;
+  const { driver, leasedGates, holdGate } = parts.admission;
   const { settlement, callbacks } = parts.settling;
   const { queue } = settings.topology;
   const runs = createRuns(options, parts);
@@ -266,7 +266,7 @@ function createDeliveryPath(
     cancelCheck,
     ranks: new Ranks(),
     leasedGates,
-    budgetGate,
+    holdGate,
     payloads,
     lists,
     runs,
@@ -332,7 +332,7 @@ function startJobs(
 ): void {
   const { settings, host, jobs } = options;
   const { cancelCheck, lists, queueCounters } = stores;
-  const { driver, budgetGate } = admission;
+  const { driver, holdGate } = admission;
   jobs.addAll({
     ...admission.jobs,
     ...settling.jobs,
@@ -341,7 +341,7 @@ function startJobs(
       Promise.all([driver.dropCanceled(), taskLeases.cancelCovered(host.reportsStarts === true)]),
     ),
     outage: pacing.outageGate.job(),
-    publications: host.wasPublished && budgetGate.publicationsJob(host.wasPublished),
+    publications: host.wasPublished && holdGate.publicationsJob(host.wasPublished),
     leases: renewalJob(taskLeases, settings.leaseMs / 3),
     outcomes: outcomesJob(options, taskLeases, settling, settled),
     joins: joinsJob(options, settling.publisher),

@@ -3,7 +3,7 @@ import type { SpentBudget } from '../../base/domain/outcome';
 import type { Wording } from '../../base/domain/wording';
 import { formatDollars } from '../../llm/costReports/format';
 import { dayIn } from '../../llm/spending/periods';
-import { WHOLE_QUEUE } from './budgetHolds';
+import { WHOLE_QUEUE } from './queueHolds';
 
 /** How many held tenants a text names. */
 const MAX_NAMED = 5;

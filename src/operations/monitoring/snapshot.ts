@@ -14,7 +14,7 @@ import {
 } from '../../llm/costReports/report';
 import { readCurrentBudgets, readTimeZones, readToday } from '../../llm/costReports/today';
 import type { StoredUsage, UsageReport } from '../../base/domain/usage';
-import { type BudgetHold, readBudgetHolds } from '../../engine/queues/budgetHolds';
+import { type QueueHold, readHolds } from '../../engine/queues/queueHolds';
 import { readQueueSnapshots } from '../../base/rabbitmq/brokerState';
 import { ManagementApi } from '../../base/rabbitmq/managementApi';
 import { RateLimits } from '../../llm/rateLimiter/rateLimits';
@@ -90,7 +90,7 @@ export interface QueueSnapshot extends Pick<
   /** False when RabbitMQ has no such queue. */
   readonly exists?: boolean | undefined;
   readonly outage?: KnownOutage | undefined;
-  readonly holds?: readonly BudgetHold[] | undefined;
+  readonly holds?: readonly QueueHold[] | undefined;
   readonly paused?: QueuePause | undefined;
   /** Missing queues and exchanges that the trigger needs but is not allowed to declare. */
   readonly missing?: MissingTopology | undefined;
@@ -442,7 +442,7 @@ async function readQueue(redis: RedisClient, queueId: string) {
     readCounts(redis, redis.keys.counts(queueId)),
     readWorkflows(redis, queueId),
     readOutage(redis, queueId),
-    readBudgetHolds(redis, queueId),
+    readHolds(redis, queueId),
     readQueueState(redis, queueId),
     readMissingTopology(redis, queueId),
     readOverflowQueues(redis, queueId),

@@ -1,4 +1,4 @@
-import { TRIAL_MS } from '../../../src/engine/queues/budgetHolds';
+import { TRIAL_MS } from '../../../src/engine/queues/queueHolds';
 import { requestTrial } from '../../../src/engine/queues/controls';
 import { QUEUE_ID } from '../shared/queueData';
 import type { Execution, TenantSimulation } from './simulation';

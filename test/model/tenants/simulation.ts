@@ -354,7 +354,7 @@ export class TenantSimulation {
     this.startTrigger(index);
     if (this.budgets.spent.size > 0)
       this.trigger(index)
-        .ctx.budgetGate.start()
+        .ctx.holdGate.start()
         .catch(() => undefined);
     await settled();
   }

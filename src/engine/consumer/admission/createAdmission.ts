@@ -11,7 +11,7 @@ import {
 } from '../../../llm/rateLimiter/waitForCapacity';
 import type { GroupProgress } from '../../groups/progress';
 import type { IdWriter } from '../../tasks/lifecycle/idWriter';
-import { BudgetGate } from './budgetGate';
+import { HoldGate } from './holdGate';
 import { Driver, type DriverOptions } from './driver';
 import type { Requeue } from './exits';
 import type { Gate, Reject } from './gate';
@@ -47,7 +47,7 @@ export interface Admission {
   readonly driver: Driver;
   /** The gates (admission checks) that run after the task's lease has been acquired. */
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
-  readonly budgetGate: BudgetGate;
+  readonly holdGate: HoldGate;
   /**
    * Tells the gates that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply.
    */
@@ -56,7 +56,7 @@ export interface Admission {
   readonly jobs: Partial<
     Record<
       | 'scheduler'
-      | 'budgetHolds'
+      | 'queueHolds'
       | 'heldChildren'
       | 'waiterSlots'
       | 'tenantPermits'
@@ -80,8 +80,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   const { instance, ids } = options;
   const { queue } = settings.topology;
-  const budgetGate = new BudgetGate({ redis, queue, queueId, ids, waitForRedis, emit });
-  const limits = new Map<LimitWait, Limit>([['budget', budgetGate]]);
+  const holdGate = new HoldGate({ redis, queue, queueId, ids, waitForRedis, emit });
+  const limits = new Map<LimitWait, Limit>([['budget', holdGate]]);
   const waiterGate =
     instance === undefined ? undefined : new WaiterGate({ redis, queueId, instance, waitForRedis });
   if (waiterGate) {
@@ -116,13 +116,13 @@ export function createAdmission(options: AdmissionOptions): Admission {
     cancelCheck: options.cancelCheck,
   });
   jobs.scheduler = driver.job();
-  jobs.budgetHolds = budgetGate.job((line) => driver.step({ kind: 'permits_changed', line }));
-  jobs.heldChildren = budgetGate.tasks.childrenJob(settings.leaseMs);
+  jobs.queueHolds = holdGate.job((line) => driver.step({ kind: 'permits_changed', line }));
+  jobs.heldChildren = holdGate.tasks.childrenJob(settings.leaseMs);
 
   // These are repeated after the rate limit, because their answers can change during that wait.
   const lastChecks: Gate<Requeue | Reject, Lease>[] = [
     wantedGate(options.groupProgress, queueId),
-    (ticket) => budgetGate.confirm(ticket),
+    (ticket) => holdGate.confirm(ticket),
   ];
   const leasedGates: Gate<Requeue | Reject, Lease>[] = [
     (ticket) => driver.takeSlot(ticket),
@@ -145,7 +145,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   const postponed: Admission['postponed'] = (task, outcome) => {
     if (outcome.needsSlot) waiterGate?.postponed(task);
-    return budgetGate.postponed(task, outcome);
+    return holdGate.postponed(task, outcome);
   };
-  return { driver, leasedGates, budgetGate, postponed, jobs };
+  return { driver, leasedGates, holdGate, postponed, jobs };
 }

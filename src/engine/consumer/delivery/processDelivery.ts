@@ -37,7 +37,7 @@ export interface DeliveryChannel {
 }
 
 /** The dependencies of `processDelivery`. */
-export interface DeliveryContext extends Pick<Admission, 'driver' | 'leasedGates' | 'budgetGate'> {
+export interface DeliveryContext extends Pick<Admission, 'driver' | 'leasedGates' | 'holdGate'> {
   readonly settings: ConsumerSettings;
   readonly waitForRedis: WaitForRedis;
   readonly ranks: Ranks;
@@ -88,7 +88,7 @@ export async function processDelivery(
         return await republish(ticket, entered, ack, ctx);
       }
       hadLease = true;
-      ctx.budgetGate.tasks.remove(task);
+      ctx.holdGate.tasks.remove(task);
       const result =
         entered.kind === 'acquired'
           ? await processLeased({ task, ...entered }, ticket, channel, ctx)

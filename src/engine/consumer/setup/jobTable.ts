@@ -27,7 +27,7 @@ const JOBS = {
   /** Follows Pause, Resume and Retry Now, and lists the trigger as active. */
   controls: 'disconnected',
   /** Follows the holds of spent budgets, and keeps the data of held tasks from expiring. */
-  budgetHolds: 'disconnected',
+  queueHolds: 'disconnected',
   /** Tests the budget holds when the workflow is published. */
   publications: 'disconnected',
   /** Cancels held children at their group's deadline. */
@@ -85,7 +85,7 @@ export const ON_READY: readonly JobName[] = [
   'joins',
   'resumes',
   'releasedRetries',
-  'budgetHolds',
+  'queueHolds',
   'heldChildren',
   'conversations',
 ];

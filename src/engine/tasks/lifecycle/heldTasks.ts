@@ -15,7 +15,7 @@ import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
 import { scanScores } from '../../../base/redis/sortedSets';
 import { extendPayloads } from '../../payloads/payloads';
-import type { BudgetHolds } from '../../queues/budgetHolds';
+import type { QueueHolds } from '../../queues/queueHolds';
 import { cancelByName } from '../cancel/cancelByName';
 import { type Owner, ownerOf } from '../cancel/rule';
 import type { IdWriter } from './idWriter';
@@ -65,7 +65,7 @@ function heldOf(task: Task): Held {
 export interface HeldTasksOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
-  readonly holds: BudgetHolds;
+  readonly holds: QueueHolds;
   readonly ids: IdWriter;
   readonly waitForRedis: WaitForRedis;
 }

@@ -2,7 +2,7 @@ import { chunksOf } from '../../../base/core/chunks';
 import { counted } from '../../../base/core/format';
 import { currentTime } from '../../../base/core/time';
 import type { ReleaseCause } from '../../../base/messages/release';
-import { readBudgetHolds } from '../../queues/budgetHolds';
+import { readHolds } from '../../queues/queueHolds';
 import { requestTrial } from '../../queues/controls';
 import { registeredQueues } from '../../queues/queues';
 import { RateLimits } from '../../../llm/rateLimiter/rateLimits';
@@ -157,7 +157,7 @@ async function conclude(redis: RedisClient, queueId: string, verdicts: Map<strin
     verdicts.set(key, verdict);
     counts[verdict] = (counts[verdict] ?? 0) + 1;
   }
-  const isHeld = isOutage || (await readBudgetHolds(redis, queueId)).length > 0;
+  const isHeld = isOutage || (await readHolds(redis, queueId)).length > 0;
   return { verdicts, counts, startsTrial: isHeld && released === 'released' };
 }
 

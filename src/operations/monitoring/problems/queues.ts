@@ -1,7 +1,7 @@
 import { counted, sentence } from '../../../base/core/format';
 import type { Wording } from '../../../base/domain/wording';
 import { describeCause } from '../../../base/failures/classify';
-import { WHOLE_QUEUE } from '../../../engine/queues/budgetHolds';
+import { WHOLE_QUEUE } from '../../../engine/queues/queueHolds';
 import {
   describePause,
   howToResume,

@@ -4,7 +4,7 @@ import { HEADER, laneOf } from '../../../../src/base/domain/names';
 import { usedUp } from '../../../../src/engine/metering/budgetRules';
 import { claimId } from '../../../../src/base/messages/claims';
 import { storePayload } from '../../../../src/engine/payloads/payloads';
-import { readBudgetHolds } from '../../../../src/engine/queues/budgetHolds';
+import { readHolds } from '../../../../src/engine/queues/queueHolds';
 import { cancelByName } from '../../../../src/engine/tasks/cancel/cancelByName';
 import { getTask } from '../../../../src';
 import {
@@ -154,7 +154,7 @@ test('a rejection by the limit from before a publish, as after a long wait, does
   const after = await consume(new TestHost());
   await reject(before.host.runs[0]?.items[0] as DeliveryItem);
   await untilSettled(after, 'done');
-  await eventually(async () => expect(await onQueue(readBudgetHolds)).toHaveLength(0));
+  await eventually(async () => expect(await onQueue(readHolds)).toHaveLength(0));
 });
 
 test('a held task is dead-lettered at its deadline, and can be canceled', async () => {
@@ -243,7 +243,7 @@ test('a budget of a tenant that the message does not name postpones only its own
   await trigger.settled(1);
   expect(resultsOf(trigger)).toEqual(['retried']);
   expect(Number((await record('one')).retryAt)).toBeGreaterThan(Date.now() + 60_000);
-  expect(await onQueue(readBudgetHolds)).toEqual([]);
+  expect(await onQueue(readHolds)).toEqual([]);
 });
 
 test('after a rollback, release 1.2.0 runs the held tasks', async () => {

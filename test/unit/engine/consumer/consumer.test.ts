@@ -23,7 +23,7 @@ jest.mock('../../../../src/engine/consumer/setup/oldBindings', () => ({
 jest.mock('../../../../src/engine/consumer/wiring', () => ({
   createConsumerContext: () => ({
     deliveries: { inFlight: { size: 0, empty: () => Promise.resolve() } },
-    budgetGate: { start: () => Promise.resolve() },
+    holdGate: { start: () => Promise.resolve() },
     controls: { load: () => Promise.resolve() },
     handBack: { close: () => Promise.resolve() },
   }),

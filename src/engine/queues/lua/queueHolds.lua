@@ -1,4 +1,4 @@
--- Begins, tests or ends the budget holds of a queue. budgetHolds.ts describes a hold's life.
+-- Begins, tests or ends the budget holds of a queue. queueHolds.ts describes a hold's life.
 --
 -- KEY.holds: a hash with a field per scope. Its value is JSON:
 --   - `since`, `ends`: when the hold began, and when the budget's period ends (Unix time in ms)

@@ -8,7 +8,7 @@ import type { RetryLater, RunResult, TaskOutcome } from '../../../base/domain/ou
 import type { Task } from '../../../base/domain/task';
 import { heldBacklogOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
-import { BudgetHolds, WHOLE_QUEUE } from '../../queues/budgetHolds';
+import { QueueHolds, WHOLE_QUEUE } from '../../queues/queueHolds';
 import { requestTrial } from '../../queues/controls';
 import { wordingOfHolds } from '../../queues/holdWording';
 import { ownerOf } from '../../tasks/cancel/rule';
@@ -20,7 +20,7 @@ import type { Limit, PermitReply, PermitRequest } from './limit';
 import type { Demand } from './scheduler/entry';
 import type { Permit, Ticket } from './ticket';
 
-export interface BudgetGateOptions extends Omit<HeldTasksOptions, 'holds'> {
+export interface HoldGateOptions extends Omit<HeldTasksOptions, 'holds'> {
   readonly queue: string;
   readonly emit: EmitEvent;
 }
@@ -35,15 +35,15 @@ const isOfConversation = ({ delivery }: Task): boolean => conversationHeaderOf(d
 const passesTrial = (result: RunResult): boolean =>
   result.kind === 'complete' || (result.kind === 'ended' && !('error' in result.end));
 
-/** Makes tasks wait while a spent budget holds their queue or tenant. `budgetHolds.ts` describes a hold's life. */
-export class BudgetGate implements Limit {
+/** Makes tasks wait while a spent budget holds their queue or tenant. `queueHolds.ts` describes a hold's life. */
+export class HoldGate implements Limit {
   readonly tasks: HeldTasks;
-  private readonly holds: BudgetHolds;
+  private readonly holds: QueueHolds;
   private readonly trials = new Set<Ticket>();
   private hasStarted = false;
 
-  constructor(private readonly options: BudgetGateOptions) {
-    this.holds = new BudgetHolds(options.redis, options.queueId);
+  constructor(private readonly options: HoldGateOptions) {
+    this.holds = new QueueHolds(options.redis, options.queueId);
     this.tasks = new HeldTasks({ ...options, holds: this.holds });
   }
 

@@ -25,7 +25,7 @@ const KEEP_MS = DAY_MS;
 /** The scope of a hold on all tasks. Any other scope is a tenant. */
 export const WHOLE_QUEUE = '';
 
-export interface BudgetHold extends SpentBudget {
+export interface QueueHold extends SpentBudget {
   /** When the hold began, as Unix time in ms. */
   readonly since: number;
 }
@@ -38,13 +38,13 @@ async function readStored(redis: RedisClient, queueId: string) {
       since: number;
       passes?: number;
     };
-    const hold: BudgetHold = { ...(JSON.parse(spent) as SpentBudget), since };
+    const hold: QueueHold = { ...(JSON.parse(spent) as SpentBudget), since };
     return { hold, passes };
   });
 }
 
 /** Returns the holds whose period has not ended, with that of the whole queue first. */
-export async function readBudgetHolds(redis: RedisClient, queueId: string): Promise<BudgetHold[]> {
+export async function readHolds(redis: RedisClient, queueId: string): Promise<QueueHold[]> {
   return (await readStored(redis, queueId))
     .flatMap(({ hold, passes = hold.until }) => (passes > currentTime() ? hold : []))
     .sort((one, other) => one.tenant.localeCompare(other.tenant, 'en'));
@@ -56,7 +56,7 @@ type Request = Parameters<typeof holdsScript.run>[2];
  * A trigger's view of its queue's holds. The view may lag: a task that it wrongly holds asks Redis, and a task that it
  * wrongly admits is rejected by the budget.
  */
-export class BudgetHolds {
+export class QueueHolds {
   /** When the period of each held scope ends, as Unix time in ms. */
   private readonly ends = new Map<string, number>();
 
@@ -125,7 +125,7 @@ export class BudgetHolds {
   }
 }
 
-const holdsScript = luaScript(__dirname, 'budgetHolds', {
+const holdsScript = luaScript(__dirname, 'queueHolds', {
   keys: { holds: lua.key, controls: lua.key },
   args: {
     action: lua.choice<'read' | 'hold' | 'claim_trial' | 'pass_trial' | 'abandon_trial'>(),
