@@ -328,3 +328,18 @@ tests:
       - eval_time: 20m
         alertname: AgentSwarmBudgetHold
         exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_queue_quota_holds{queue="q", vhost="/"}'
+        values: '0x4 1x10 0x10'
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: AgentSwarmQuotaHold
+        exp_alerts:
+          - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
+            exp_annotations:
+              summary: 'An exhausted daily quota holds tasks of q'
+              action: 'For details, run agent-swarm top'
+      - eval_time: 20m
+        alertname: AgentSwarmQuotaHold
+        exp_alerts: []

@@ -67,6 +67,12 @@ groups:
         annotations:
           summary: 'An exhausted budget holds tasks of {{ $labels.queue }}'
           action: 'For details, run agent-swarm top'
+      - alert: AgentSwarmQuotaHold
+        expr: agent_swarm_queue_quota_holds > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'An exhausted daily quota holds tasks of {{ $labels.queue }}'
+          action: 'For details, run agent-swarm top'
       - alert: AgentSwarmStalled
         expr: >-
           agent_swarm_queue_ready > 0 and agent_swarm_queue_consumers > 0
@@ -75,6 +81,7 @@ groups:
           unless agent_swarm_queue_paused == 1
           unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_suspended > 0)
           unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_budget_holds > 0)
+          unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_quota_holds > 0)
         for: 15m
         labels: { severity: critical }
         annotations:

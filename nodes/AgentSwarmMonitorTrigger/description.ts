@@ -22,7 +22,7 @@ const watchFor = field.choices(
     default: [ALL_ALERTS],
     oldWording: {
       before: 'watchesEveryAlert',
-      hint: 'In this node version, select Held by Budget, Missing n8n Internal, Redis Almost Full and Trigger Failed in addition to All Alerts',
+      hint: 'In this node version, select Held by Budget, Held by Quota, Missing n8n Internal, Redis Almost Full and Trigger Failed in addition to All Alerts',
     },
   },
 );

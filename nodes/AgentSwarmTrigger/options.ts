@@ -10,6 +10,7 @@ import { field, shownIf } from '../lib/forms/fields';
 import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
 import { dataSchemaFields } from '../lib/forms/schemas';
+import { defaultsOf } from '../lib/forms/versions';
 
 /**
  * The engine's defaults, reused as the form's defaults, so that adding an option group changes nothing until one of its
@@ -219,7 +220,7 @@ const retryFields = {
   ),
   retryFrom: field.choice(
     'Retry From',
-    'Where a task starts again after a service error, such as HTTP 429, 5xx or a lost connection, or after a wait for a budget or an n8n slot. After any other error it starts at the trigger.',
+    'Where a task starts again after a service error, such as HTTP 429, 5xx or a lost connection, or after a wait for a budget, a daily quota or an n8n slot. After any other error it starts at the trigger.',
     {
       choices: {
         failed_node: [
@@ -265,6 +266,23 @@ const retryFields = {
     'Comma-separated HTTP status codes for which a task is dead-lettered without a retry. Errors that report a rate limit or exhausted credits are still retried.',
     { default: DEFAULTS.retry.nonRetryableStatuses.join(', ') },
   ),
+  atDailyQuota: field.choice(
+    'When a Daily Quota Is Exhausted',
+    "What to do when a service reports that its quota for the day is used up, such as Gmail's sending limit or Gemini's requests per day",
+    {
+      choices: {
+        hold: [
+          'Hold the Queue',
+          "Tasks wait until the quota renews, without using attempts or snoozes. If the failed task has a tenant, only that tenant's tasks wait. The task of a conversation is dead-lettered instead.",
+        ],
+        snooze: [
+          'Snooze Each Task',
+          'Every task starts and is retried as after HTTP 429. Choose this if most tasks do not use that service.',
+        ],
+      },
+      ...defaultsOf('atDailyQuota'),
+    },
+  ),
   maxSnoozes: field.number(
     'Max Snoozes',
     'How many times a task may be postponed by HTTP 429, an overloaded provider or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
@@ -289,6 +307,7 @@ const retryFields = {
 const retries = field.group('Retries', {
   ...retryFields,
   nonRetryableStatuses: shownIf({ ifRunFails: ['retry'] }, retryFields.nonRetryableStatuses),
+  atDailyQuota: shownIf({ ifRunFails: ['retry'] }, retryFields.atDailyQuota),
 });
 
 const ZERO_IS_UNLIMITED = { hint: '0 means no limit' };

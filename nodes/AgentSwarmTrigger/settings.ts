@@ -23,7 +23,7 @@ import { KIB, toFraction } from '../lib/forms/parameters';
 import { nameIn, requiredName } from '../lib/forms/queueFields';
 import { readLimits, readRateLimitName } from '../lib/forms/rateLimitFields';
 import { retiredFields } from '../lib/forms/retiredFields';
-import { behaviourOf } from '../lib/forms/versions';
+import { behaviourOf, defaultOf } from '../lib/forms/versions';
 import { queueForm } from './description';
 import { continuesAtFailedNode, readFormValues } from './formValues';
 import { consumerOptions } from './options';
@@ -89,6 +89,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
       capMs: take('maxBackoffMinutes', MINUTE_MS),
       nonRetryableStatuses: take('nonRetryableStatuses', readStatuses),
       skipsFutile: behaviourOf(context.getNode()).skipsFutileRetries,
+      atDailyQuota: take('atDailyQuota') ?? defaultOf(context.getNode(), 'atDailyQuota'),
       snoozes: take('maxSnoozes'),
       maxSnoozeMs: take('maxSnoozeHours', HOUR_MS),
     },

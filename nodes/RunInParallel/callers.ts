@@ -51,6 +51,31 @@ export function findWaitingCaller(
   return undefined;
 }
 
+/**
+ * Returns whether a chat, a form or an HTTP client still waits for a response, however the execution itself waits. A
+ * calling workflow alone is no such caller: it can wait for hours.
+ *
+ * @param trigger see `ExecutionFacts`
+ */
+export function awaitsResponse(chain: readonly ChainLink[], trigger: string | undefined): boolean {
+  return chain.some((link, at) => {
+    const entry = lastResumedWait(link) ?? requestedTrigger(link, trigger);
+    if (entry) return isUnanswered(link, entry, chain[at - 1]);
+    // A caller without an execution record is an MCP Server Trigger.
+    const hasUnknownCaller = link.mode === 'integrated' && !link.isDetached && !chain[at + 1];
+    return link.mode === 'chat' || hasUnknownCaller;
+  });
+}
+
+function isUnanswered(link: ChainLink, entry: INode, called: ChainLink | undefined): boolean {
+  if (isType(entry, 'mcpTrigger')) return true;
+  // These two get their responses in later messages or pages, after the request has ended.
+  if (isType(entry, 'chatTrigger') && responseModeOf(entry) === 'responseNodes') return true;
+  const isNextPage = (node: INode) => isType(node, 'form') && !link.ran.includes(node.name);
+  if (isType(entry, 'formTrigger') && link.nodes.some(isNextPage)) return true;
+  return requestTo(entry, !hasResponded(link, entry, called), false) !== undefined;
+}
+
 const BY_MODE: Readonly<Record<string, WaitingCaller | undefined>> = {
   chat: { name: "n8n's Chat Hub" },
   evaluation: { name: 'The evaluation' },
@@ -112,10 +137,7 @@ function requestTo(
   isWorker: boolean,
 ): WaitingCaller | undefined {
   const isChat = isType(node, 'chatTrigger');
-  const { options, responseMode } = node.parameters;
-  const mode = isChat
-    ? ((options as IDataObject | undefined)?.responseMode ?? 'lastNode')
-    : responseMode;
+  const mode = responseModeOf(node);
   const waitsForEnd = mode === 'lastNode' || mode === 'streaming' || isExpression(mode);
   if (!waitsForEnd && !(mode === 'responseNode' && losesResponse)) return undefined;
   const isForm = isType(node, 'formTrigger') || node.parameters.resume === 'form';
@@ -129,6 +151,12 @@ function requestTo(
     name: `The request to "${node.name}"`,
     remedy: `set ${change}${orNode} in "${node.name}"`,
   };
+}
+
+function responseModeOf(node: INode): unknown {
+  const { options, responseMode } = node.parameters;
+  if (!isType(node, 'chatTrigger')) return responseMode;
+  return (options as IDataObject | undefined)?.responseMode ?? 'lastNode';
 }
 
 function callerOfSubWorkflow(

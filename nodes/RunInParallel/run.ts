@@ -15,6 +15,7 @@ import { checkNode } from '../lib/n8nInternals/checks';
 import { readCallChain } from '../lib/n8nInternals/otherExecutions/callChain';
 import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
 import { isTest } from '../lib/n8nInternals/runningExecution/execution';
+import { awaitsResponse } from './callers';
 import { collect } from './collect';
 import { form } from './description';
 import { requireWorker, showWorker } from './editorTest';
@@ -46,11 +47,12 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   const isResumed = wasSuspended(context);
   if (await staysSuspended(context)) return [outputWhileSuspended(context)];
   const chain = await readCallChain(context);
+  const hasCaller = awaitsResponse(chain, context.getExecutionContext?.()?.triggerNode?.name);
   const guard = new StopGuard(context, chain);
   let inPlace: InPlace | undefined;
   try {
     inPlace = await prepareInPlace(context, chain, guard);
-    return await sendAndCollect(context, guard, inPlace, isResumed);
+    return await sendAndCollect(context, guard, inPlace, { isResumed, hasCaller });
   } finally {
     inPlace?.release();
     guard.close();
@@ -61,7 +63,7 @@ async function sendAndCollect(
   context: IExecuteFunctions,
   guard: StopGuard,
   inPlace: InPlace | undefined,
-  isResumed: boolean,
+  { isResumed, hasCaller }: Record<'isResumed' | 'hasCaller', boolean>,
 ): Promise<INodeExecutionData[][]> {
   const run = new OperationContext(context, form);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
@@ -70,7 +72,7 @@ async function sendAndCollect(
   if (isTest(context) && !isResumed) {
     planned = await mapGroups(planned, failed, (group: PlannedGroup) => requireWorker(run, group));
   }
-  const groups = await mapGroups(planned, failed, sender(context, guard));
+  const groups = await mapGroups(planned, failed, sender(context, guard, hasCaller));
   const sent = withoutItems(groups);
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);

@@ -11,6 +11,7 @@ import type { SentGroup } from './types';
 export function sender(
   context: IExecuteFunctions,
   guard: StopGuard,
+  hasCaller: boolean,
 ): (group: PlannedGroup) => Promise<SentGroup> {
   const callSite = callSiteOf(context);
   // Derive the IDs of task groups from the execution rather than from its trigger event, so that a resumed execution
@@ -33,6 +34,7 @@ export function sender(
         installation: context.getInstanceId(),
         asked,
         keepsData,
+        hasCaller,
         registered: (group) => guard.add(group, isRetried),
       },
     );

@@ -29,7 +29,7 @@ export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): C
       if (result !== undefined) return { kind: 'done' };
       return omitted ? failed(omitted.reason, omitted.message) : failed('no_result', NO_RESULT);
     case 'open':
-      return failed('missed_deadline', 'The task had not ended at the deadline.');
+      return failed('missed_deadline', message ? `${MISSED} ${message}` : MISSED);
     case 'canceled':
       return failed(reason, message ?? 'The task was canceled.');
     case 'dead_lettered':
@@ -38,5 +38,6 @@ export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): C
   }
 }
 
+const MISSED = 'The task had not ended at the deadline.';
 const NO_RESULT =
   "The task is done, but returned nothing. Make the worker's last node return an item, or give Task: Complete a Result.";

@@ -163,7 +163,10 @@ const SINCE = {
  * The options whose default changes in version 5, by parameter name. Version 5 has no behaviour of its own: with the
  * same values in these options, it works like version 4.
  */
-export const NEW_DEFAULTS = {} as const satisfies Record<string, ChangedDefault>;
+export const NEW_DEFAULTS = {
+  atDailyQuota: { earlier: 'snooze', now: 'hold' },
+  ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+} as const satisfies Record<string, ChangedDefault>;
 
 interface ChangedDefault {
   readonly earlier: string | boolean;
@@ -190,7 +193,7 @@ export function behaviourOf({ typeVersion }: Pick<INode, 'typeVersion'>): Behavi
 export function defaultOf<O extends ChangedOption>(
   node: Pick<INode, 'typeVersion'>,
   option: O,
-): (typeof NEW_DEFAULTS)[O][keyof ChangedDefault] {
+): (typeof NEW_DEFAULTS)[O]['earlier'] | (typeof NEW_DEFAULTS)[O]['now'] {
   return NEW_DEFAULTS[option][behaviourOf(node).hasNewDefaults ? 'now' : 'earlier'];
 }
 

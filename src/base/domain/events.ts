@@ -15,7 +15,7 @@ import type { SettleResult, WorkflowName } from './task';
  * | lanes_exhausted | no overflow queue is available for such tasks; repeated while the shortage lasts |
  * | outage_began | the circuit breaker opened after consecutive executions found a server unavailable; tasks are tried one at a time |
  * | outage_ended | a trial execution succeeded, and the circuit breaker closed |
- * | budget_hold | a spent budget has begun to hold the queue, or one of its tenants |
+ * | budget_hold | a spent budget or daily quota has begun to hold the queue or a tenant, or will outlast a deadline |
  * | paused | the queue is paused, and this consumer starts no more tasks |
  * | resumed | the pause has ended |
  * | settled | a delivery's outcome was recorded and the delivery was acked |

@@ -23,6 +23,11 @@ export const groupSchema = z
     joinIntent: amqpName.default('join'),
     /** Maximum time from the fan-out to the join, in ms (1 s to 30 days). */
     deadlineMs: integer(1000, 30 * DAY_MS).default(DAY_MS),
+    /**
+     * With `fail_if_awaited`, children that a budget or quota holds fail at once if someone is waiting: in the parent
+     * task's conversation, or as the caller of the waiting execution. By default, they wait.
+     */
+    ifHeld: z.enum(['wait', 'fail_if_awaited']).optional(),
     /** How long a group is kept after its join task has ended, in ms (1 min to 90 days). */
     deduplicationMs: integer(60_000, 90 * DAY_MS).default(DAY_MS),
     /** Maximum number of children in a group. */

@@ -145,7 +145,7 @@ export interface AttemptInfo {
   readonly snoozedMs: number;
 }
 
-interface Leased {
+export interface Leased {
   readonly lease: Lease;
   readonly attemptInfo: AttemptInfo;
 }

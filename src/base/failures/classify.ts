@@ -79,8 +79,9 @@ export const isServiceError = (error: RunError): boolean =>
  * | reported | the same, but the workflow handled the error and passed it to Task: Fail |
  * | busy | a server is throttling, or gave up on the request with HTTP 408 |
  * | held | this package postponed the task for a budget or an n8n slot |
+ * | quota | like busy, and the task was held until a daily quota renews |
  */
-export type Obstacle = 'unavailable' | 'reported' | 'busy' | 'held';
+export type Obstacle = 'unavailable' | 'reported' | 'busy' | 'held' | 'quota';
 
 export function obstacleOf(result: RunResult): Obstacle | undefined {
   if (result.kind === 'retry_later') return result.isFree ? 'held' : undefined;

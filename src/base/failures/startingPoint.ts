@@ -1,5 +1,6 @@
 import { DAY_MS } from '../core/time';
 import type { LiveToken } from '../domain/task';
+import { MAX_QUOTA_WAIT_MS } from '../domain/waits';
 import type { Obstacle } from './classify';
 
 /*
@@ -13,6 +14,7 @@ const REASONS = {
   unavailable: 'a service was unavailable',
   busy: 'a service was busy',
   held: 'a budget or a missing n8n slot held the task up',
+  quota: "a service's daily quota held the task up",
 
   batch: 'the execution has several tasks',
   replay: 'the task was replayed',
@@ -99,7 +101,8 @@ export function chooseStartingPoint(
   if (obstacle === 'reported') return atTrigger(obstacle);
   if (isUnauthorized(last) && earlier.filter(isUnauthorized).length > 1)
     return atTrigger('unauthorized');
-  if (last.ageMs > DAY_MS) return atTrigger('expired');
+  // The wait for a daily quota often takes a little more than a day, and the backlog adds to that.
+  if (last.ageMs > (obstacle === 'quota' ? MAX_QUOTA_WAIT_MS : DAY_MS)) return atTrigger('expired');
   if (execution === undefined) return atTrigger('no_record');
   if (typeof record === 'string') return atTrigger(record);
   if (!isOfSameTask(record, current)) return atTrigger('other_task');

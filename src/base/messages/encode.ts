@@ -165,6 +165,8 @@ export interface JoinSpec
    * those tasks still match its input. Set only if an execution waits for the group.
    */
   readonly asked?: readonly string[] | undefined;
+  /** Whether somebody waits for a response, so that held children at any depth fail at once: see `heldChildren.ts`. */
+  readonly failsIfHeld?: true | undefined;
 }
 
 /** The counts and failures of a group, frozen when the group closes and passed to its join. */

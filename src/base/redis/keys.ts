@@ -154,13 +154,15 @@ export class Keys {
 
   /** Hash and channel: the spent budgets that hold the queue or its tenants. See `queueHolds.lua`. */
   readonly budgetHolds = (queueId: string) => `${this.ofQueue(queueId)}:budget-holds`;
-  /** Sorted set: the tasks that a budget has held, scored by since when (Unix time in ms). See `heldTasks.ts`. */
+  /** Hash: the same for daily quotas. Release 1.3.0 would report an entry of `budgetHolds` as a budget. */
+  readonly quotaHolds = (queueId: string) => `${this.ofQueue(queueId)}:quota-holds`;
+  /** Sorted set: the tasks that a budget or quota has held, scored by since when (Unix time in ms). See `heldTasks.ts`. */
   readonly heldTasks = (queueId: string) => `${this.ofQueue(queueId)}:held-tasks`;
-  /** `DueSet` and channel: the held tasks that are children, scored by their group's deadline. */
+  /** `DueSet` and channel: the held tasks that are children, scored by when to cancel them. See `heldChildren.ts`. */
   readonly heldChildren = (queueId: string) => `${this.ofQueue(queueId)}:held-children`;
   /**
-   * String: exists while its tenant's limits or a budget hold back a task without a lease. Holds the task's `Owner` as
-   * JSON, with `isHeld` for a budget.
+   * String: exists while its tenant's limits or a hold keep back a task without a lease. Holds the task's `Owner` as
+   * JSON, with `isHeld` for a hold.
    */
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;

@@ -246,7 +246,7 @@ export class Consumer {
     };
     const onCreated = (lanes: number) => (this.lanes = lanes);
     const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
-    // Load the pause and the budget holds before consuming, so that they apply from the first task after a restart.
+    // Load the pause and the holds before consuming, so that they apply from the first task after a restart.
     await ctx.holdGate.start();
     await ctx.controls.load();
     // Assume failure until `openSession` has succeeded.

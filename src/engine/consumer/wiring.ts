@@ -125,6 +125,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     queue: options.settings.topology.queue,
     isOutage: () => pacing.outageGate.isOutage,
     postponed: admission.postponed,
+    reachedQuota: (leased, error) => admission.holdGate.reachedQuota(leased, error),
     sendCallbacks: () => jobs.request('callbacks'),
   });
   const parts: Parts = { stores, pacing, taskLeases, admission, settling };

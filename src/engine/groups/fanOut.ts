@@ -118,6 +118,8 @@ export interface Continuation {
   readonly asked: readonly string[];
   /** Whether a retry of the parent task would find this group, and then needs the data of its children. */
   readonly keepsData?: boolean;
+  /** Whether a chat or HTTP request waits for the execution's response. */
+  readonly hasCaller?: boolean;
   /** Called when the group exists, before its children are published. */
   registered?(group: string): void;
 }
@@ -172,6 +174,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
     const children = readChildren(group);
+    const isAwaited = continuation?.hasCaller || parentTask?.isOfConversation;
     const join: JoinSpec = {
       intent: settings.joinIntent,
       ...work.join,
@@ -185,6 +188,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       round,
       client: parent?.client,
       asked: continuation?.asked,
+      failsIfHeld: (settings.ifHeld === 'fail_if_awaited' && isAwaited) || undefined,
     };
     // The children's results must outlive this group by at least `deadlineMs`. An execution that sent several groups
     // may wait that long for the other groups before it reads the results.

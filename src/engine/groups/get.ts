@@ -5,6 +5,7 @@ import { reportUsageOf, usageIn, type UsageReport } from '../../base/domain/usag
 import type { Json } from '../../base/core/json';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
+import { withHoldNote } from './holdNotes';
 import type { ChildCompletion } from './progress';
 import { withResults } from './results';
 import { isoTime } from '../../base/core/time';
@@ -105,12 +106,13 @@ export async function getChildren(
   const length = Math.max(0, Math.min(max, total - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
-  const [registered, ended, reported, used] = await redis.ask((client) =>
+  const [registered, ended, reported, used, notes] = await redis.ask((client) =>
     Promise.all([
       client.hmget(children, ...indexes),
       client.hmget(completions, ...indexes),
       client.hmget(results, ...indexes),
       client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
+      client.hmget(children, ...indexes.map((index) => `held:${index}`)),
     ]),
   );
   const stored = registered.flatMap((child, at) => {
@@ -118,6 +120,7 @@ export async function getChildren(
     const { task_id, key, intent, ref } = JSON.parse(child) as ChildReport;
     const result = reported[at];
     const end = parseEnd(ended[at]);
+    const note = end.state === 'done' ? undefined : notes[at];
     return {
       index: from + at,
       task_id,
@@ -125,6 +128,7 @@ export async function getChildren(
       intent,
       ref,
       ...end,
+      ...(note && { message: withHoldNote(end.message, note) }),
       ...swarmUsageOf(used[at], end.usage),
       // In a canceled group, report an unfinished child as canceled: the trigger drops its message on delivery.
       ...(canceledAt !== undefined && ended[at] == null && { state: 'canceled' as const }),

@@ -27,6 +27,7 @@ interface ParentTask {
   readonly callbacks: readonly string[];
   /** Key of the follow-up task after Fan Out or Hand Off. Completion callbacks report the follow-up task's outcome. */
   readonly successor: string | undefined;
+  readonly isOfConversation: boolean;
 }
 
 /**
@@ -52,6 +53,7 @@ type ParentReply =
       delegatedTo: string,
       callbacks: string,
       successor: string,
+      conversation: string,
     ];
 
 const readParentScript = luaScript(__dirname, 'readParent', {
@@ -83,7 +85,7 @@ const LEASE_MS = 30_000;
  */
 export async function readParentTask(redis: RedisClient, parent: Parent): Promise<ParentTask> {
   const task = redis.keys.task(parent.queueId, parent.key);
-  const [owns, state, since, membership, delegated, callbacks, successor] =
+  const [owns, state, since, membership, delegated, callbacks, successor, conversation] =
     await readParentScript.run(redis, { task }, { fence: parent.fence, leaseMs: LEASE_MS });
   if (owns !== '1') throw lostTask(parent, state);
   return {
@@ -92,6 +94,7 @@ export async function readParentTask(redis: RedisClient, parent: Parent): Promis
     delegate: delegated || undefined,
     callbacks: Object.keys(JSON.parse(callbacks) as object),
     successor: successor || undefined,
+    isOfConversation: conversation !== '',
   };
 }
 

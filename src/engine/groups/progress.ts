@@ -20,6 +20,7 @@ import { GROUP_KEYS } from '../../base/redis/scriptKeys';
 import { readTask } from '../../base/redis/taskRecord';
 import { resultOf } from '../../base/domain/outcome';
 import { extendResult } from '../payloads/resultPayloads';
+import { deleteNotesAbove } from './holdNotes';
 import { expireResults } from './results';
 
 /** How a child ended, as stored in its group. */
@@ -154,7 +155,9 @@ export class GroupProgress {
     const { redis } = this;
     const args = { ...child, task: JSON.stringify([task.queueId, task.key]) };
     const run = () => admitChildScript.run(redis, redis.keys.groupKeys(child.group), args);
-    return (await this.wait(run, signal)) === 0;
+    const reply = await this.wait(run, signal);
+    if (reply === 'released') await this.wait(() => deleteNotesAbove(redis, child), signal);
+    return reply !== 'stopped';
   }
 
   private async wait<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -182,7 +185,7 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
 const admitChildScript = luaScript(__dirname, 'admitChild', {
   keys: GROUP_KEYS,
   args: { nonce: lua.text, index: lua.numeral, task: lua.text },
-  reply: lua.reply<0 | 1>(),
+  reply: lua.reply<'admitted' | 'released' | 'stopped'>(),
 });
 
 const endJoinScript = luaScript(__dirname, 'endJoin', {

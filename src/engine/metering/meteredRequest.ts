@@ -1,5 +1,6 @@
 import { ClosedError } from '../../base/core/errors';
 import { sleep, withTimeout } from '../../base/core/timers';
+import { currentTime } from '../../base/core/time';
 import { errorTypeOf, type RunError } from '../../base/domain/outcome';
 import type { RateLimitLimits } from '../../base/domain/rateLimits';
 import type { ProviderLimits } from '../../base/domain/reportedLimits';
@@ -194,6 +195,9 @@ export class MeteredRequest {
   shouldWaitOut(error: RunError): boolean {
     const failure = failureOf(error);
     if (failure.kind !== 'refused' || !failure.isRateLimit || this.options.hasFallback)
+      return false;
+    // Providers ask for a short delay even at a daily quota. Resending would only hide the error that holds the queue.
+    if (error.dailyQuota && (error.dailyQuota.resetsAt ?? Infinity) > currentTime() + this.leftMs)
       return false;
     return this.leftMs > this.tierPauseMs(failure);
   }

@@ -100,7 +100,7 @@ export const pausedSince = (queue: string, { by, at }: QueuePause): string =>
 export const howToResume = (queue: string): string =>
   `To resume the queue: ${shellCommand('agent-swarm queue resume', [queue], {})}`;
 
-/** Tells the queue's circuit breakers and budget holds to start their next trial task immediately. */
+/** Tells the queue's circuit breakers and holds to start their next trial task immediately. */
 export async function requestTrial(
   redis: RedisClient,
   queueId: string,

@@ -1,15 +1,17 @@
-import { currentTime, DAY_MS } from '../../base/core/time';
-import type { SpentBudget } from '../../base/domain/outcome';
+import { mask } from '../../base/core/mask';
+import { shorten } from '../../base/core/text';
+import { currentTime, DAY_MS, HOUR_MS, MINUTE_MS } from '../../base/core/time';
+import type { RunError, SpentBudget } from '../../base/domain/outcome';
 import type { RedisClient } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
 
 /*
- * When a daily or monthly budget rejects a task's request, it holds the queue or the task's tenant: its scope. Only an
- * execution can tell whether the budget has room again, because a limit may be an expression in any node. One trial
- * task therefore runs when the period has ended, and after `requestTrial`:
+ * When a daily or monthly budget, or a service's daily quota, rejects a task's request, it holds the queue or the task's
+ * tenant: its scope. Only an execution can tell whether there is room again, because a limit may be an expression in any
+ * node, or known only to the service. One trial task therefore runs when the period has ended, and after `requestTrial`:
  *
- * - If the budget rejects it, the hold begins anew.
+ * - If it is rejected too, the hold continues for another period.
  * - If it succeeds or is suspended, or `TRIAL_MS` pass, the hold ends.
  * - Otherwise the next task is the trial.
  */
@@ -25,20 +27,68 @@ const KEEP_MS = DAY_MS;
 /** The scope of a hold on all tasks. Any other scope is a tenant. */
 export const WHOLE_QUEUE = '';
 
-export interface QueueHold extends SpentBudget {
-  /** When the hold began, as Unix time in ms. */
-  readonly since: number;
+/** A service's daily quota that has failed a task. */
+export interface SpentQuota extends Pick<SpentBudget, 'tenant' | 'fence'> {
+  readonly quota: Pick<RunError, 'node' | 'host' | 'message'> & { readonly hasKnownEnd: boolean };
+  /** When the next trial runs, as Unix time in ms. */
+  readonly until: number;
 }
 
-async function readStored(redis: RedisClient, queueId: string) {
-  const all = await redis.ask((client) => client.hvals(redis.keys.budgetHolds(queueId)));
-  return all.map((json) => {
-    const { spent, since, passes } = JSON.parse(json) as {
+export type HoldCause = SpentBudget | SpentQuota;
+
+export type QueueHold = HoldCause & {
+  /** When the hold began, as Unix time in ms. */
+  readonly since: number;
+  readonly outlastsDeadline?: boolean | undefined;
+};
+
+/** How often a trial runs if the service does not say when its quota renews. */
+const QUOTA_TRIAL_MS = 30 * MINUTE_MS;
+/** A trial just before the quota renews, by the service's clock, would hold the tasks for another day. */
+const CLOCK_MARGIN_MS = MINUTE_MS;
+const MAX_ERROR = 300;
+
+export function spentQuotaOf(error: RunError, tenant: string, fence: number): SpentQuota {
+  const { node, host, retryAfterMs = 0, dailyQuota: { resetsAt = 0 } = {} } = error;
+  const now = currentTime();
+  // A day has up to 25 hours. A time beyond that, or in the past, is not believed.
+  const isKnown = resetsAt > now - CLOCK_MARGIN_MS && resetsAt <= now + 25 * HOUR_MS;
+  const until = isKnown
+    ? resetsAt + CLOCK_MARGIN_MS
+    : now + Math.min(Math.max(QUOTA_TRIAL_MS, retryAfterMs), DAY_MS);
+  const message = shorten(mask(error.message), MAX_ERROR);
+  return { tenant, fence, until, quota: { node, host, message, hasKnownEnd: isKnown } };
+}
+
+export const isQuota = <Cause extends HoldCause>(cause: Cause): cause is Cause & SpentQuota =>
+  'quota' in cause;
+
+/** Returns whether a hold is expected to end by `until`, instead of only being tested then. */
+export const hasKnownEnd = (cause: HoldCause): boolean =>
+  !isQuota(cause) || cause.quota.hasKnownEnd;
+
+/** The scopes that a tenant's tasks belong to, the narrowest first. */
+const scopesOf = (tenant: string): string[] => [...new Set([tenant, WHOLE_QUEUE])];
+
+/** Reads the holds of all scopes, or of a tenant's. */
+async function readStored(redis: RedisClient, queueId: string, tenant?: string) {
+  const hashes = [redis.keys.budgetHolds(queueId), redis.keys.quotaHolds(queueId)];
+  const all = await redis.ask((client) =>
+    Promise.all(
+      hashes.map((hash) =>
+        tenant === undefined ? client.hvals(hash) : client.hmget(hash, ...scopesOf(tenant)),
+      ),
+    ),
+  );
+  return all.flat().flatMap((json) => {
+    if (json === null) return [];
+    const { spent, since, passes, late } = JSON.parse(json) as {
       spent: string;
       since: number;
       passes?: number;
+      late?: boolean;
     };
-    const hold: QueueHold = { ...(JSON.parse(spent) as SpentBudget), since };
+    const hold: QueueHold = { ...(JSON.parse(spent) as HoldCause), since, outlastsDeadline: late };
     return { hold, passes };
   });
 }
@@ -50,11 +100,21 @@ export async function readHolds(redis: RedisClient, queueId: string): Promise<Qu
     .sort((one, other) => one.tenant.localeCompare(other.tenant, 'en'));
 }
 
+/** Returns the hold of a tenant's tasks that ends last. It may be waiting for its trial. */
+export async function readHoldOf(
+  redis: RedisClient,
+  queueId: string,
+  tenant: string,
+): Promise<QueueHold | undefined> {
+  const holds = (await readStored(redis, queueId, tenant)).map(({ hold }) => hold);
+  return holds.sort((one, other) => other.until - one.until)[0];
+}
+
 type Request = Parameters<typeof holdsScript.run>[2];
 
 /**
  * A trigger's view of its queue's holds. The view may lag: a task that it wrongly holds asks Redis, and a task that it
- * wrongly admits is rejected by the budget.
+ * wrongly admits is rejected again.
  */
 export class QueueHolds {
   /** When the period of each held scope ends, as Unix time in ms. */
@@ -71,7 +131,7 @@ export class QueueHolds {
 
   /** Returns the held scopes that a tenant's tasks belong to, the narrowest first. */
   scopesOf(tenant: string): string[] {
-    return [...new Set([tenant, WHOLE_QUEUE])].filter((scope) => this.ends.has(scope));
+    return scopesOf(tenant).filter((scope) => this.ends.has(scope));
   }
 
   /** How long a tenant's tasks remain held, unless a limit is raised. */
@@ -94,10 +154,21 @@ export class QueueHolds {
   }
 
   /** @returns whether the hold is new */
-  async hold(spent: SpentBudget): Promise<boolean> {
-    const { tenant, until: ends, fence } = spent;
-    const request = { scopes: [tenant], ends, fence, spent: JSON.stringify(spent) };
-    return (await this.run({ action: 'hold', ...request })) === 'begun';
+  async hold(cause: HoldCause): Promise<boolean> {
+    const { tenant, until: ends, fence } = cause;
+    const request = { ends, fence, spent: JSON.stringify(cause), isQuota: isQuota(cause) };
+    return (await this.run({ action: 'hold', scopes: [tenant], ...request })) === 'new';
+  }
+
+  /** Records that a hold outlasts a task's deadline. Returns false if that was known. */
+  async markLate({ tenant }: HoldCause): Promise<boolean> {
+    return (await this.run({ action: 'mark_late', scopes: [tenant] })) === 'new';
+  }
+
+  /** Returns whether a hold is known to last beyond a time, because no trial that could end it is due or running. */
+  async lastsBeyond(hold: QueueHold, time: number): Promise<boolean> {
+    const ends = hasKnownEnd(hold) ? time : undefined;
+    return (await this.run({ action: 'check', scopes: [hold.tenant], ends })) === 'lasts';
   }
 
   /** Returns whether a task may start, either as the trial of these scopes or because they are no longer held. */
@@ -111,7 +182,11 @@ export class QueueHolds {
 
   private async run(request: Request): Promise<string> {
     const { redis, queueId } = this;
-    const keys = { holds: redis.keys.budgetHolds(queueId), controls: redis.keys.controls(queueId) };
+    const keys = {
+      holds: redis.keys.budgetHolds(queueId),
+      quotas: redis.keys.quotaHolds(queueId),
+      controls: redis.keys.controls(queueId),
+    };
     const [verdict, ...states] = await holdsScript.run(redis, keys, request);
     for (const state of states) this.apply(state);
     return verdict;
@@ -126,15 +201,18 @@ export class QueueHolds {
 }
 
 const holdsScript = luaScript(__dirname, 'queueHolds', {
-  keys: { holds: lua.key, controls: lua.key },
+  keys: { holds: lua.key, quotas: lua.key, controls: lua.key },
   args: {
-    action: lua.choice<'read' | 'hold' | 'claim_trial' | 'pass_trial' | 'abandon_trial'>(),
+    action: lua.choice<
+      'read' | 'check' | 'hold' | 'mark_late' | 'claim_trial' | 'pass_trial' | 'abandon_trial'
+    >(),
     trial: lua.optional(lua.text),
     ends: lua.optional(lua.number),
     fence: lua.optional(lua.numeral),
     spent: lua.optional(lua.text),
+    isQuota: lua.optional(lua.flag),
     scopes: lua.list(lua.text),
   },
   constants: { TRIAL_MS, KEEP_MS },
-  reply: lua.reply<[verdict: 'begun' | 'granted' | '', ...states: string[]]>(),
+  reply: lua.reply<[verdict: 'new' | 'lasts' | 'granted' | '', ...states: string[]]>(),
 });

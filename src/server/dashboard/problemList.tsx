@@ -236,7 +236,7 @@ const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
         Open workflow
       </WorkflowLink>
       <LinkButton href={link('tasks', { state, queue: name })}>View tasks</LinkButton>
-      {type === 'budget_hold' && (
+      {(type === 'budget_hold' || type === 'quota_hold') && (
         <ActionButton action="retry-queue" fields={{ queue: name }} icon="retrying">
           Retry now
         </ActionButton>

@@ -11,7 +11,7 @@ interface Hold {
 }
 
 /**
- * Spends and raises budgets, and checks these invariants while nothing fails:
+ * Spends and raises budgets and daily quotas, and checks these invariants while nothing fails:
  *
  * 1. Once the triggers have learnt of a rejection, no task of its scope starts before the period ends or a trial is
  *    requested.
@@ -58,6 +58,26 @@ export class BudgetRules {
     await simulation.work();
     if (execution.isOverruled && fence > this.requestedAt)
       this.holds.set(tenant, { openedAt: until });
+  }
+
+  /** Fails the execution at a service's daily quota, which holds the tenant of its task. */
+  async reachQuota(execution: Execution, leftMs: number, isSettled: boolean): Promise<void> {
+    const { simulation } = this;
+    const { tenant = '' } = execution.task.plan;
+    const resetsAt = Date.now() + leftMs;
+    const decides =
+      execution.state === 'running' && !execution.hasReported && !execution.task.isCanceled;
+    this.spent.add(tenant);
+    this.holds.delete(tenant);
+    const error = { name: 'Error', message: 'quota', refusal: 'rate_limited' } as const;
+    await simulation.end(execution, {
+      kind: 'failed',
+      error: { ...error, dailyQuota: { resetsAt } },
+    });
+    if (!isSettled) return;
+    await simulation.work();
+    if (decides && execution.token.fence > this.requestedAt)
+      this.holds.set(tenant, { openedAt: resetsAt });
   }
 
   /** Call this after any action that requests a trial. */

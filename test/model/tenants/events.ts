@@ -169,10 +169,11 @@ export function eventsOf({
   );
 
   const spend = event(
-    'spend a budget',
+    'spend a budget or a daily quota',
     {
       execution: index,
       isOfTenant: fc.boolean(),
+      isQuota: mostly(false, true),
       leftMs: fc.constantFrom(86_400_000, 86_400_000, 30_000),
       isSettled: mostly(true, false),
       ...interruption,
@@ -181,7 +182,9 @@ export function eventsOf({
       const execution = pick(undecided(simulation), given.execution);
       if (!execution) return;
       const tenant = (given.isOfTenant && execution.task.plan.tenant) || '';
-      await simulation.budgets.reject(execution, tenant, given.leftMs, given.isSettled);
+      if (given.isQuota && execution.state === 'running')
+        await simulation.budgets.reachQuota(execution, given.leftMs, given.isSettled);
+      else await simulation.budgets.reject(execution, tenant, given.leftMs, given.isSettled);
       await proceed(simulation, execution.trigger, given);
     },
   );

@@ -410,7 +410,7 @@ export class TenantSimulation {
         leaseMs: LEASE_MS,
         waitLimitMs: WAIT_LIMIT_MS,
         maxCrashes: 3,
-        retry: { baseMs: 1000, attempts: 3, snoozes: 2 },
+        retry: { baseMs: 1000, attempts: 3, snoozes: 2, atDailyQuota: 'hold' },
         ...{ prefetch, tenantAtOnce, tenantPerMinute, lanes: fairQueues },
       }),
       backlogCapacity: this.setup.backlogCapacity,

@@ -72,8 +72,12 @@ test.each(RELEASES)(
           getNode: () => node,
           getNodeParameter: (field: string, otherwise: unknown) => parameters?.[field] ?? otherwise,
         }) as unknown as ITriggerFunctions;
-      const settingsBefore = readBefore?.(contextOf(parametersBefore));
-      expect(readNow(contextOf(parametersNow))).toMatchObject(settingsBefore ?? {});
+      const settingsBefore: { watch?: string[] } = readBefore?.(contextOf(parametersBefore)) ?? {};
+      // From node version 4, All Alerts includes the types that later releases add.
+      const watch = settingsBefore.watch?.includes('budget_hold') && {
+        watch: expect.arrayContaining(settingsBefore.watch),
+      };
+      expect(readNow(contextOf(parametersNow))).toMatchObject({ ...settingsBefore, ...watch });
     }
     expect([...seen].sort()).toEqual(released.map(({ name }) => name).sort());
   },

@@ -2,6 +2,7 @@ import { BUDGET_LABELS, groupSchema, MINUTE_MS } from '../../../../src/internal'
 import { dollarsField } from '../../../lib/forms/dollars';
 import { field, shownIf } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { defaultsOf } from '../../../lib/forms/versions';
 import { listOptions } from './fanOutList';
 import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';
 
@@ -32,6 +33,20 @@ export const fanOutOptions = {
     BUDGET_LABELS.perSwarm,
     'Budget for this task or execution and everything that it fans out, at any depth. Metered LLM requests are rejected when too little is left. Without a token maximum in the model, a response can overshoot.',
     5,
+  ),
+  ifHeld: field.choice(
+    'When Tasks Are Held',
+    'What to do with tasks that wait for an exhausted budget or daily quota, at any depth',
+    {
+      choices: {
+        fail_if_awaited: [
+          'Fail Them if Someone Is Waiting',
+          'If a chat, webhook or form is waiting for the results, held tasks fail at once and do not run later, unless the hold ends within 5 minutes. Otherwise they wait.',
+        ],
+        wait: ['Wait', 'Held tasks continue when the hold ends, and fail at the deadline'],
+      },
+      ...defaultsOf('ifHeld'),
+    },
   ),
   joinIntent: field.text('Join Intent', 'The intent of the join task', {
     default: DEFAULTS.joinIntent,

@@ -23,7 +23,7 @@ import {
 } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { readDataSchema } from '../../../lib/forms/schemas';
-import { behaviourOf } from '../../../lib/forms/versions';
+import { behaviourOf, defaultOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { failedItem } from '../../itemResults';
@@ -57,6 +57,7 @@ function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
       atLeast: item.joinWhen === 'at_least' ? take('minSuccesses') : undefined,
       joinIntent: take('joinIntent'),
       deadlineMs: take('deadlineMinutes', MINUTE_MS),
+      ifHeld: take('ifHeld') ?? defaultOf(context.getNode(), 'ifHeld'),
       maxChildren: take('maxChildren'),
       maxDepth: take('maxDepth'),
     })),

@@ -67,7 +67,7 @@ export interface Admission {
 }
 
 /**
- * Creates the admission checks, which run in this order: budget hold, n8n slot for a wait in place, tenant limits, lease,
+ * Creates the admission checks, which run in this order: hold, n8n slot for a wait in place, tenant limits, lease,
  * concurrency slot, circuit breaker, rate limit. A new check is a `Limit` if tasks wait for it without a slot, and
  * otherwise a `Gate`.
  */
@@ -121,7 +121,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   // These are repeated after the rate limit, because their answers can change during that wait.
   const lastChecks: Gate<Requeue | Reject, Lease>[] = [
-    wantedGate(options.groupProgress, queueId),
+    wantedGate(options.groupProgress, queueId, (task) => holdGate.readCause(task)),
     (ticket) => holdGate.confirm(ticket),
   ];
   const leasedGates: Gate<Requeue | Reject, Lease>[] = [

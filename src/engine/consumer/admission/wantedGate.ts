@@ -1,17 +1,27 @@
 import { currentTime } from '../../../base/core/time';
+import type { Task } from '../../../base/domain/task';
 import type { GroupProgress } from '../../groups/progress';
 import { type Gate, PASS, type Reject } from './gate';
 
-/** Returns an admission check that rejects a task if its deadline has passed or its fan-out group was stopped. */
+/**
+ * Returns an admission check that rejects a task if its deadline has passed or its fan-out group was stopped.
+ *
+ * @param readHold names the budget or quota that holds a task, if any
+ */
 export function wantedGate(
   groups: Pick<GroupProgress, 'admit'>,
   queueId: string,
+  readHold: (task: Task) => Promise<string | undefined>,
 ): Gate<Reject, unknown> {
-  return ({ task: { key, child, deadline }, signal }) => {
+  return ({ task, signal }) => {
+    const { key, child, deadline } = task;
     if (deadline !== undefined && deadline <= currentTime()) {
       const time = new Date(deadline).toISOString();
-      const message = `the deadline ${time} passed before an execution started`;
-      return { kind: 'dead_lettered', cause: { reason: 'deadline_exceeded', message } };
+      return readHold(task).then((hold) => {
+        const when = hold ? `while the task was held: ${hold}` : 'before an execution started';
+        const message = `the deadline ${time} passed ${when}`;
+        return { kind: 'dead_lettered', cause: { reason: 'deadline_exceeded', message } };
+      });
     }
     if (!child) return PASS;
     return groups

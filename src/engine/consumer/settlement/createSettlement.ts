@@ -7,13 +7,14 @@ import { currentTime } from '../../../base/core/time';
 import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RunHost } from '../../../base/domain/host';
-import type { RetryLater, TaskOutcome } from '../../../base/domain/outcome';
+import type { RetryLater, RunError, TaskOutcome } from '../../../base/domain/outcome';
 import {
   type BrokerSettings,
   type ConsumerSettings,
   declaredDelayMs,
 } from '../../../base/domain/settings';
 import type { Task, WorkflowName } from '../../../base/domain/task';
+import type { QuotaVerdict } from '../../../base/domain/waits';
 import type { GroupProgress } from '../../groups/progress';
 import { releaseOf } from '../../../base/messages/release';
 import { extendResult, loadResult } from '../../payloads/resultPayloads';
@@ -29,8 +30,8 @@ import { callbackFollowersJob, deriveSuccessorKey } from '../../tasks/outcomes/c
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
 import { TaskStateStore } from '../../tasks/lifecycle/taskState';
 import { WaitNodePoller } from '../../tasks/execution/waitNodePoller';
-import { decideNextState } from './retryPolicy';
-import { Settlement } from './settle';
+import { decideNextState, waitsForQuota } from './retryPolicy';
+import { type LeasedTask, Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
 import type { IdWriter } from '../../tasks/lifecycle/idWriter';
 import type { ListWriter } from '../../tasks/lists/listWriter';
@@ -66,6 +67,8 @@ export interface SettlementPartOptions {
   isOutage(): boolean;
   /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
   readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
+  /** Tells admission that a daily quota has failed a task, so that it holds the other tasks too. */
+  reachedQuota(leased: LeasedTask, error: RunError): Promise<QuotaVerdict | undefined>;
   /** Runs the job `callbacks` now. */
   sendCallbacks(): void;
 }
@@ -126,13 +129,19 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
     postponed: options.postponed,
-    decideNextState(result, { task, attemptInfo }) {
+    async reachedQuota(leased, result) {
+      const error = errorOf(result);
+      if (!error || !waitsForQuota(error, settings.retry)) return undefined;
+      return await options.reachedQuota(leased, error);
+    },
+    decideNextState(result, { task, attemptInfo }, quota) {
       const { node = workflow.name, remedy } = errorOf(result) ?? {};
       if (remedy) emit('futile_error', { node, remedy });
       return decideNextState(result, {
         task,
         attemptInfo,
         policy: settings.retry,
+        quota,
         isOutage: options.isOutage(),
         isEarly: releaseOf(task)?.cause === 'outage_ended',
         now: currentTime(),

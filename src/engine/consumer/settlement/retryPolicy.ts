@@ -7,6 +7,7 @@ import type {
   TaskOutcome,
   TaskOutcomeKind,
 } from '../../../base/domain/outcome';
+import type { QuotaVerdict } from '../../../base/domain/waits';
 import { randomDelay, roundDelay } from '../../../base/rabbitmq/delayQueues';
 import {
   classifyError,
@@ -51,6 +52,8 @@ export interface RetryContext {
   readonly isOutage?: boolean;
   /** Whether this attempt is a retry that was released ahead of schedule because an outage ended. */
   readonly isEarly?: boolean;
+  /** Set if the attempt has failed at a daily quota that the trigger waits for. */
+  readonly quota?: QuotaVerdict | undefined;
   /** The current Unix time in ms. */
   readonly now: number;
   /** A random number in [0, 1), for the jitter. */
@@ -148,10 +151,23 @@ function failed(
       return retryForFree(error, given, delayMs) ?? retry(error, given, delayMs);
     }
     case 'rate_limited':
+      if (given.quota) return atDailyQuota(error, given, given.quota);
       return retryInOutage(error, given) ?? snooze(error, given, retryDelay(error, given, false));
     case 'retryable':
       return retryInOutage(error, given) ?? retry(error, given, retryDelay(error, given, true));
   }
+}
+
+/** Returns whether an error is that of a daily quota, and the trigger holds its queue for it. */
+export const waitsForQuota = (error: RunError, policy: RetryPolicy): boolean =>
+  error.dailyQuota !== undefined &&
+  policy.atDailyQuota === 'hold' &&
+  policy.ifRunFails === 'retry' &&
+  classifyError(error, policy.nonRetryableStatuses) === 'rate_limited';
+
+function atDailyQuota(error: RunError, given: RetryContext, quota: QuotaVerdict): NextState {
+  if (quota.kind === 'held') return postpone(error, given, quota.delayMs);
+  return deadLetter('execution_failed', `${quota.cause} ${error.message}`, error);
 }
 
 /**

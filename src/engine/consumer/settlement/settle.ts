@@ -19,6 +19,7 @@ import type {
   WithoutRun,
   WorkflowName,
 } from '../../../base/domain/task';
+import type { QuotaVerdict } from '../../../base/domain/waits';
 import type { GroupProgress } from '../../groups/progress';
 import type {
   RetryLater,
@@ -50,7 +51,9 @@ interface SettlementOptions {
   /** The longest delay that the declared delay queues support. */
   readonly declaredDelayMs: number;
   readonly workflow: WorkflowName;
-  decideNextState(result: RunResult, leased: LeasedTask): NextState;
+  decideNextState(result: RunResult, leased: LeasedTask, quota?: QuotaVerdict): NextState;
+  /** Holds the queue if the run has failed at a daily quota, and the trigger is set to wait for it. */
+  reachedQuota(leased: LeasedTask, result: RunResult): Promise<QuotaVerdict | undefined>;
   /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
   readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
@@ -304,8 +307,11 @@ export class Settlement {
     const { options } = this;
     const applied =
       result.kind === 'retry_later' ? await options.postponed(leased.task, result) : result;
-    const next = options.decideNextState(applied, leased);
-    return next.kind === 'retry' ? { ...next, obstacle: obstacleOf(result) } : next;
+    const quota = await options.reachedQuota(leased, result);
+    const next = options.decideNextState(applied, leased, quota);
+    if (next.kind !== 'retry') return next;
+    const obstacle = obstacleOf(result);
+    return { ...next, obstacle: quota && obstacle === 'busy' ? 'quota' : obstacle };
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {

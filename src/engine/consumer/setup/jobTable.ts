@@ -26,9 +26,9 @@ const JOBS = {
   topology: 'disconnected',
   /** Follows Pause, Resume and Retry Now, and lists the trigger as active. */
   controls: 'disconnected',
-  /** Follows the holds of spent budgets, and keeps the data of held tasks from expiring. */
+  /** Follows the holds of spent budgets and quotas, and keeps the data of held tasks from expiring. */
   queueHolds: 'disconnected',
-  /** Tests the budget holds when the workflow is published. */
+  /** Tests the holds when the workflow is published. */
   publications: 'disconnected',
   /** Cancels held children at their group's deadline. */
   heldChildren: 'disconnected',

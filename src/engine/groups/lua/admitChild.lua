@@ -4,19 +4,20 @@
 -- if the child hands off or fans out.
 --
 -- ARG.task: `[queueId, key]` of the task (single-line JSON)
--- Reply: 1 if the child must not start, else 0
+-- Reply: `stopped` if the child must not start, `released` if it had a note of a hold, else `admitted`
 -- include engine/groups/marks
 -- include engine/groups/replays
 -- include base/redis/fields
 local field = 'tasks:' .. ARG.index
 local group = read_fields(KEY.group, 'state', 'stop', 'writer')
-if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 0 end
-if group.state == 'closed' and group.stop == '1' then return 1 end
+if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 'admitted' end
+if group.state == 'closed' and group.stop == '1' then return 'stopped' end
+local reply = redis.call('HDEL', KEY.children, 'held:' .. ARG.index) == 1 and 'released' or 'admitted'
 local known = redis.call('HGET', KEY.children, field)
 -- The replay of a reopened child has arrived, although its sender may have crashed before confirming it.
 local replaying = known and replaying_id()
 if replaying then confirm_replay(replaying) end
-if known and string.find(known, ARG.task, 1, true) then return 0 end
+if known and string.find(known, ARG.task, 1, true) then return reply end
 if redis.call('EXISTS', KEY.children) == 1 then redis.call('HSET', KEY.children, field, known and known .. '\n' .. ARG.task or ARG.task) end
 mark_child(KEY.children, ARG.index, 'started')
-return 0
+return reply

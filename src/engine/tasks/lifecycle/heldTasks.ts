@@ -8,16 +8,16 @@ import { grantsOf } from '../../../base/messages/grants';
 import { isWaitLimitId } from '../../../base/messages/waitLimit';
 import { Batcher, batchWithFallback } from '../../../base/redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
-import { DueSet, scheduleCheckScript } from '../../../base/redis/dueSet';
-import { readGroupRecord } from '../../../base/redis/groupRecord';
 import { reserveMemory } from '../../../base/redis/memory';
 import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
 import { scanScores } from '../../../base/redis/sortedSets';
+import { type Awaiting, noteHold, readAwaiting } from '../../groups/holdNotes';
 import { extendPayloads } from '../../payloads/payloads';
-import type { QueueHolds } from '../../queues/queueHolds';
-import { cancelByName } from '../cancel/cancelByName';
+import { describeHold } from '../../queues/holdWording';
+import { hasKnownEnd, type QueueHold, type QueueHolds, readHoldOf } from '../../queues/queueHolds';
 import { type Owner, ownerOf } from '../cancel/rule';
+import { HeldChildren } from './heldChildren';
 import type { IdWriter } from './idWriter';
 
 /*
@@ -30,10 +30,8 @@ import type { IdWriter } from './idWriter';
 const MARGIN_MS = 7 * DAY_MS;
 /** A task that is listed for this long counts as lost, for example in a purge. */
 const MAX_AGE_MS = 365 * DAY_MS;
-/** A child is canceled this long after its group's deadline, so that the group closes first, by its deadline. */
-const CLOSING_MS = 2000;
 /** The approximate Redis memory that one held task uses. */
-const BYTES_PER_TASK = 600;
+const BYTES_PER_TASK = 800;
 const PAGE = 200;
 
 /** A member of the list, as JSON. All deliveries of a task yield the same text. */
@@ -47,6 +45,8 @@ interface Held extends Owner {
 interface Change {
   readonly action: 'add' | 'renew' | 'remove';
   readonly held: Held;
+  /** Set with `add`. */
+  readonly task?: Task;
 }
 
 function heldOf(task: Task): Held {
@@ -68,18 +68,22 @@ export interface HeldTasksOptions {
   readonly holds: QueueHolds;
   readonly ids: IdWriter;
   readonly waitForRedis: WaitForRedis;
+  outlastsDeadline(hold: QueueHold): Promise<void>;
 }
 
 export class HeldTasks {
   /** Whether the list may have members. Until then, it costs a trigger nothing. */
   isInUse = false;
   private isFull = false;
+  private readonly children: HeldChildren;
   private readonly batcher = new Batcher<Change, undefined>(async (all) => {
     await this.options.waitForRedis(() => this.write(all));
     return [];
   });
 
-  constructor(private readonly options: HeldTasksOptions) {}
+  constructor(private readonly options: HeldTasksOptions) {
+    this.children = new HeldChildren(options.redis, options.queueId, options.holds);
+  }
 
   async load(): Promise<void> {
     const { redis, queueId, holds } = this.options;
@@ -92,7 +96,7 @@ export class HeldTasks {
     if (isWaitLimitId(task.messageId)) return;
     const held = heldOf(task);
     this.isInUse = true;
-    this.batcher.call({ action: 'add', held }).catch(() => undefined);
+    this.batcher.call({ action: 'add', held, task }).catch(() => undefined);
     if (!this.isFull) this.options.ids.extend(task, this.ttlOf(held)).catch(() => undefined);
   }
 
@@ -115,25 +119,8 @@ export class HeldTasks {
     }
   }
 
-  /** Cancels the listed children at their group's deadline, because nobody would receive their results. */
   childrenJob(leaseMs: number): Job {
-    const { redis, queueId } = this.options;
-    const set = redis.keys.heldChildren(queueId);
-    const handle = async (member: string): Promise<undefined> => {
-      const since = await redis.ask((client) =>
-        client.zscore(redis.keys.heldTasks(queueId), member),
-      );
-      if (since === null) return;
-      const { key } = JSON.parse(member) as Held;
-      const query = { queueId, key, kinds: ['key'], sent: { content: undefined } } as const;
-      await cancelByName(redis, query, { stop: false, by: "its group's deadline" });
-    };
-    const due = new DueSet({ redis, set, channel: set, ttlMs: MARGIN_MS, leaseMs, handle });
-    return {
-      everyMs: due.everyMs,
-      subscribe: (context) => due.subscribe(context),
-      run: async (context) => (this.isInUse ? await due.run(context) : Infinity),
-    };
+    return this.children.job(leaseMs, () => this.isInUse);
   }
 
   private ttlOf({ tenant }: Held): number {
@@ -163,29 +150,43 @@ export class HeldTasks {
       { changes },
     );
     const kept = all.flatMap(({ action, held }) => (action === 'remove' ? [] : held));
+    const added = all.filter(({ action }) => action === 'add');
     await Promise.all([
       ...kept.map((held) => extendPayloads(redis, held.claims, this.ttlOf(held))),
-      this.scheduleChildren(kept),
+      this.isFull ? undefined : this.children.cancelAtDeadline(kept),
+      this.isFull ? undefined : this.announce(added),
     ]);
-    const added = all.filter(({ action }) => action === 'add').length;
-    if (added > 0)
-      this.isFull = (await reserveMemory(redis, added * BYTES_PER_TASK)).kind === 'full';
+    if (added.length > 0)
+      this.isFull = (await reserveMemory(redis, added.length * BYTES_PER_TASK)).kind === 'full';
   }
 
-  private async scheduleChildren(all: readonly Held[]): Promise<void> {
-    const { redis, queueId } = this.options;
-    const set = redis.keys.heldChildren(queueId);
-    const readGroup = memoize((group: string) => readGroupRecord(redis, group, 'deadline'));
-    const schedule = async (held: Held) => {
-      const deadline = held.group && (await readGroup(held.group)).deadline;
-      if (!deadline || this.isFull) return;
-      const delayMs = Math.max(0, deadline + CLOSING_MS - currentTime());
-      const due = { member: JSON.stringify(held), delayMs, ttlMs: delayMs + this.ttlOf(held) };
-      await scheduleCheckScript.run(redis, { set }, { ...due, keepsDueTime: true, channel: set });
+  /** Tells the groups of newly held children why they wait, and warns of deadlines that the hold outlasts. */
+  private async announce(added: readonly Change[]): Promise<void> {
+    const { redis, queueId, outlastsDeadline } = this.options;
+    const readHold = memoize((tenant: string) => readHoldOf(redis, queueId, tenant));
+    const groups = new Map<string, Promise<Awaiting>>();
+    const late = new Set<QueueHold>();
+    const announce = async ({ held, task }: Change) => {
+      const hold = await readHold(held.tenant);
+      let deadline = task?.deadline ?? Infinity;
+      if (task?.child && held.group !== undefined) {
+        const { child } = task;
+        if (!groups.has(child.group)) groups.set(child.group, readAwaiting(redis, child));
+        const awaiting = (await groups.get(child.group)) as Awaiting;
+        if (hold) await noteHold(redis, child, awaiting, describeHold(hold));
+        await this.children.cancelSooner(held, child, awaiting);
+        if (!awaiting.failsIfHeld) deadline = Math.min(deadline, awaiting.deadline);
+      }
+      if (hold && !hold.outlastsDeadline && deadline < expectedEndOf(hold)) late.add(hold);
     };
-    await Promise.all(all.map(schedule));
+    await Promise.all(added.map(announce));
+    await Promise.all([...late].map(outlastsDeadline));
   }
 }
+
+/** A daily quota without a known end is expected to renew within a day. */
+const expectedEndOf = (hold: QueueHold): number =>
+  hasKnownEnd(hold) ? hold.until : Math.max(hold.until, hold.since + DAY_MS);
 
 const heldTasksScript = luaScript(__dirname, 'heldTasks', {
   keys: {

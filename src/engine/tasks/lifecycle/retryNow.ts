@@ -38,7 +38,7 @@ export const isReleased = (verdict: RetryVerdict): boolean =>
 export interface RetryNowResult {
   /** The number of tasks for each verdict. Verdicts with no tasks are omitted. */
   readonly counts: Readonly<Partial<Record<RetryVerdict, number>>>;
-  /** True if an outage or a budget holds tasks of the queue, and this request starts a trial task at once. */
+  /** True if an outage, a budget or a quota holds tasks of the queue, and this request starts a trial task at once. */
   readonly startsTrial: boolean;
 }
 
@@ -119,7 +119,7 @@ export function describeRetryNow({ counts, startsTrial }: RetryNowResult): strin
   });
   if (lines.length === 0 && !startsTrial) lines.push('No task is waiting for a retry.');
   const trial =
-    'An outage or a budget holds tasks: one task runs now, and the rest follow if it succeeds.';
+    'An outage, a budget or a quota holds tasks: one task runs now, and the rest follow if it succeeds.';
   return startsTrial ? [...lines, trial] : lines;
 }
 

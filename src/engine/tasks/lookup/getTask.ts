@@ -23,6 +23,8 @@ export interface TaskReport extends ResultReport {
   readonly state: (typeof STATUSES)[TaskStatus['kind']];
   /** What the task is waiting for before its execution can begin, if known. */
   readonly waits_for?: TaskWait | undefined;
+  /** Names the budget or daily quota that holds the task, and until when. */
+  readonly hold?: string | undefined;
   /** Runs that failed and used up an attempt. */
   readonly failed_attempts: number;
   readonly snoozes: number;
@@ -181,6 +183,7 @@ async function reportRecord(
     key,
     state: STATUSES[status.kind],
     waits_for: status.waitsFor,
+    hold: status.hold,
     failed_attempts: found.failedAttempts,
     snoozes: found.snoozes,
     crashes: found.crashes,

@@ -8,6 +8,8 @@ import type { TaskRecord } from '../../../base/redis/taskRecord';
 import { RateLimits } from '../../../llm/rateLimiter/rateLimits';
 import { reservationIdOf } from '../../../llm/rateLimiter/reservation';
 import { readPause } from '../../queues/controls';
+import { describeHold } from '../../queues/holdWording';
+import { isQuota, readHoldOf } from '../../queues/queueHolds';
 import { registeredQueues } from '../../queues/queues';
 
 /** Where a task can be, and the `state` that the nodes, the CLI, the HTTP API and the dashboard report for it. */
@@ -34,18 +36,23 @@ export const STATUSES = {
 export const WAITS = {
   tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
   budget: 'a daily or monthly budget',
+  quota: "a service's daily quota",
   pause: 'its queue to be resumed',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
   worker: 'an n8n worker',
-} as const satisfies Partial<Record<Wait, string>>;
+} as const satisfies Partial<Record<Wait | 'quota', string>>;
 
 export type TaskWait = keyof typeof WAITS;
 
 export interface TaskStatus {
   readonly kind: keyof typeof STATUSES;
   readonly waitsFor?: TaskWait | undefined;
+  /** Names the budget or quota that holds the task. */
+  readonly hold?: string | undefined;
 }
+
+type Waiting = Omit<TaskStatus, 'kind'>;
 
 /** What the caller knows about a task of which Redis has no record. */
 export type Evidence = 'unknown' | 'sent' | 'in_mailbox';
@@ -62,10 +69,15 @@ export const isRequeued = ({
 export async function waitBeforeLease(
   redis: RedisClient,
   { queueId, key }: TaskName,
-): Promise<TaskWait | undefined> {
+): Promise<Waiting | undefined> {
   const marker = await redis.ask((client) => client.get(redis.keys.tenantWait(queueId, key)));
   if (marker === null) return undefined;
-  return fieldsIn(jsonIn(marker)).isHeld ? 'budget' : 'tenant';
+  const { isHeld, tenant } = fieldsIn(jsonIn(marker));
+  if (!isHeld) return { waitsFor: 'tenant' };
+  const hold = await readHoldOf(redis, queueId, typeof tenant === 'string' ? tenant : '');
+  // After the hold, the task waits only for the backlog before it.
+  if (!hold) return {};
+  return { waitsFor: isQuota(hold) ? 'quota' : 'budget', hold: describeHold(hold) };
 }
 
 export async function readStatus(
@@ -76,13 +88,18 @@ export async function readStatus(
 ): Promise<TaskStatus> {
   const { state } = record;
   if (state === undefined || state === 'retrying') {
-    const waitsFor = await waitBeforeLease(redis, task);
-    if (waitsFor) return { kind: state ?? 'held_back', waitsFor };
+    const waiting = await waitBeforeLease(redis, task);
+    if (waiting) return { kind: state ?? 'held_back', ...waiting };
     return { kind: state ?? (record.conversation ? 'in_mailbox' : evidence) };
   }
   if (state !== 'running' || record.execution !== undefined) return { kind: state };
-  const waitsFor = await waitAfterLease(redis, task, record);
-  return { kind: isRequeued(record) ? 'requeued' : state, waitsFor };
+  const kind = isRequeued(record) ? 'requeued' : state;
+  if (record.isReleased) {
+    if (await readPause(redis, task.queueId)) return { kind, waitsFor: 'pause' };
+    const waiting = await waitBeforeLease(redis, task);
+    if (waiting?.hold) return { kind, ...waiting };
+  }
+  return { kind, waitsFor: await waitAfterLease(redis, task, record) };
 }
 
 async function waitAfterLease(
@@ -90,8 +107,6 @@ async function waitAfterLease(
   { queueId, key }: TaskName,
   { isIdle, fence = 0, isReleased, leaseUntil = 0 }: TaskRecord,
 ): Promise<TaskWait | undefined> {
-  if (isReleased && (await readPause(redis, queueId))) return 'pause';
-  if (isReleased && (await waitBeforeLease(redis, { queueId, key })) === 'budget') return 'budget';
   if (await redis.ask((client) => client.exists(redis.keys.outage(queueId)))) return 'outage';
   const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
   const rateLimit = queue?.consumer?.rateLimit;

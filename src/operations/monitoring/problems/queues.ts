@@ -1,14 +1,14 @@
 import { counted, sentence } from '../../../base/core/format';
 import type { Wording } from '../../../base/domain/wording';
 import { describeCause } from '../../../base/failures/classify';
-import { WHOLE_QUEUE } from '../../../engine/queues/queueHolds';
+import { type HoldCause, isQuota, WHOLE_QUEUE } from '../../../engine/queues/queueHolds';
 import {
   describePause,
   howToResume,
   pausedSince,
   type QueuePause,
 } from '../../../engine/queues/controls';
-import { HOW_TO_RELEASE, wordingOfHolds } from '../../../engine/queues/holdWording';
+import { howToRelease, wordingOfHolds } from '../../../engine/queues/holdWording';
 import { listNames } from '../../../engine/queues/missingTopology';
 import { SHORTAGE_REMEDIES } from '../../../engine/queues/overflowQueues';
 import { howToMove, listDeadLettersCommand } from '../../../engine/queues/queues';
@@ -55,12 +55,21 @@ export const QUEUE_PROBLEMS = {
   },
   budget_hold: {
     severity: 'critical',
-    ...perQueue(budgetHold),
+    ...perQueue(heldBy('budget')),
     description: 'An exhausted daily or monthly budget holds a queue, or some of its tenants',
     alert: { label: 'Held by Budget', unit: 'Holds' },
     metric: { name: 'queue_budget_holds', isValue: true },
     doctor: { level: 'warning', check: 'budget_hold' },
     queueStatus: 'Budget hold',
+  },
+  quota_hold: {
+    severity: 'critical',
+    ...perQueue(heldBy('daily quota')),
+    description: "A service's exhausted daily quota holds a queue, or some of its tenants",
+    alert: { label: 'Held by Quota', unit: 'Holds' },
+    metric: { name: 'queue_quota_holds', isValue: true },
+    doctor: { level: 'warning', check: 'quota_hold' },
+    queueStatus: 'Quota hold',
   },
   failing: {
     severity: 'critical',
@@ -153,7 +162,7 @@ const BACKLOG =
 
 function capacityHint({ queue, paused, holds, spilled, now }: QueueSnapshot): string {
   if (paused) return `Queue "${queue}" is paused. ${howToResume(queue)}`;
-  if (holds?.length) return `An exhausted budget holds tasks. ${HOW_TO_RELEASE}`;
+  if (holds?.[0]) return `An exhausted ${kindOf(holds[0])} holds tasks. ${howToRelease(holds[0])}`;
   return spilled || now?.backlogSince !== undefined
     ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
     : MORE_CAPACITY;
@@ -273,14 +282,22 @@ function outage({ queue, outage, now }: QueueSnapshot, { snapshot }: RuleContext
   };
 }
 
-function budgetHold({ queue, holds = [] }: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
-  const [first] = holds;
-  return {
-    ...wordingOfHolds(queue, holds),
-    condition: ifRecorded(snapshot, first),
-    value: holds.length,
-    beginMs: 0,
-    since: first && new Date(first.since),
+function kindOf(hold: HoldCause) {
+  return isQuota(hold) ? 'daily quota' : 'budget';
+}
+
+function heldBy(kind: ReturnType<typeof kindOf>) {
+  return ({ queue, holds: all = [] }: QueueSnapshot, { snapshot }: RuleContext): RuleResult => {
+    const holds = all.filter((hold) => kindOf(hold) === kind);
+    const [first] = holds;
+    return {
+      ...wordingOfHolds(queue, holds),
+      ...(!first && { text: `No ${kind} holds queue "${queue}".` }),
+      condition: ifRecorded(snapshot, first),
+      value: holds.length,
+      beginMs: 0,
+      since: first && new Date(first.since),
+    };
   };
 }
 

@@ -118,7 +118,7 @@ function summaryOf({
       at <Time at={endedAt} />
     </>
   );
-  if (wait) return `Waiting for ${WAITS[wait]}.`;
+  if (wait) return `Waiting for ${WAITS[wait]}${report.hold ? `: ${report.hold}` : '.'}`;
   switch (state) {
     case 'unknown':
       return 'Redis has no record of this task. It may still be in RabbitMQ, or its record may have expired.';

@@ -1,7 +1,6 @@
 import { DAY_MS } from '../../../../src/base/core/time';
 import type { DeliveryItem } from '../../../../src/base/domain/host';
 import { HEADER, laneOf } from '../../../../src/base/domain/names';
-import { usedUp } from '../../../../src/engine/metering/budgetRules';
 import { claimId } from '../../../../src/base/messages/claims';
 import { storePayload } from '../../../../src/engine/payloads/payloads';
 import { readHolds } from '../../../../src/engine/queues/queueHolds';
@@ -12,8 +11,6 @@ import {
   FAILED,
   backlogKeyIn,
   hostOf,
-  liveToken,
-  report,
   startParents,
   SUCCEEDED,
 } from '../../../support/engine/groups';
@@ -26,6 +23,7 @@ import {
   useServers,
 } from '../../../support/engine/world';
 import { controlsOf, resultsOf, untilSettled } from './controls';
+import { rejectByBudget, type Spent } from './holds';
 
 const world = useServers();
 const { onQueue, retryAll, record } = controlsOf(world);
@@ -42,15 +40,7 @@ async function send(ids: readonly string[], more = {}) {
     await world.plain.publish('work', { task_id: id, intent: 'ask', ...more }, { messageId: id });
 }
 
-/** Reports what a spent budget reports. */
-async function reject(item: DeliveryItem, { tenant = '', until = Date.now() + 30 * DAY_MS } = {}) {
-  const budget = { name: '', label: 'Max Cost', limit: 1, ifUsedUp: 'hold', tenant } as const;
-  const { outcome } = usedUp(budget, { spent: 1, timeZone: 'UTC', fence: liveToken(item).fence });
-  if (outcome?.kind !== 'retry_later' || !outcome.spent)
-    throw new Error('The budget holds nothing');
-  await report(world, item, { ...outcome, spent: { ...outcome.spent, until } });
-  return FAILED;
-}
+const reject = (item: DeliveryItem, spent?: Spent) => rejectByBudget(world, item, spent);
 
 const consume = (host: TestHost, options: TriggerOptions = {}) =>
   world.consume({ prefetch: 3, retry: { attempts: 1, snoozes: 0 }, ...options }, host, {
@@ -58,7 +48,7 @@ const consume = (host: TestHost, options: TriggerOptions = {}) =>
   });
 
 /** Starts a trigger whose budget is spent until `raise` is called. */
-async function startSpent(spent: Parameters<typeof reject>[1] = {}, options?: TriggerOptions) {
+async function startSpent(spent: Spent = {}, options?: TriggerOptions) {
   let isSpent = true;
   const rejects = ({ tenant }: DeliveryItem) => isSpent && (spent.tenant ?? tenant) === tenant;
   const trigger = await consume(
@@ -167,7 +157,10 @@ test('a held task is dead-lettered at its deadline, and can be canceled', async 
   );
   await untilSettled(trigger, 'dead_lettered');
   await trigger.holds(1);
-  expect(await record('late')).toMatchObject({ reason: 'deadline_exceeded' });
+  expect(await record('late')).toMatchObject({
+    reason: 'deadline_exceeded',
+    error: expect.stringContaining('passed while the task was held: Max Cost'),
+  });
   expect(await record('unwanted')).toMatchObject({ state: 'canceled' });
   expect(idsOf(trigger)).toEqual(['first']);
 });

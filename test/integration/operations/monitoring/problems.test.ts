@@ -96,6 +96,17 @@ const CASES: Record<ProblemType, Partial<Snapshot>> = {
       },
     ],
   }),
+  quota_hold: queue({
+    holds: [
+      {
+        quota: { node: 'Gmail', message: 'Daily Limit Exceeded', hasKnownEnd: false },
+        tenant: '',
+        until: 9e12,
+        fence: 1,
+        since: Date.parse(SINCE),
+      },
+    ],
+  }),
   failing: queue({
     now: { ...IDLE, retrying: 1, failing: { count: 3, since: new Date(SINCE), error: 'No field' } },
   }),

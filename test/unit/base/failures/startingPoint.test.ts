@@ -45,6 +45,7 @@ test.each<[StartReason, ...Changes]>([
   ['unavailable', [{}, { status: 401 }], {}],
   ['unavailable', [{ status: 401 }, { status: 401 }, {}], {}],
   ['busy', [{ hasCrashed: true }, { obstacle: 'busy' }], {}],
+  ['quota', [{ obstacle: 'quota', ageMs: 2 * DAY_MS }], {}],
   ['held', [{ obstacle: 'held' }], { failed: { ...FAILED, isInterrupted: true } }],
 ])('an attempt continues at the failed node with the reason %s after %j', (reason, ...changes) => {
   expect(choose(...changes)).toEqual({
@@ -62,6 +63,7 @@ test.each<[StartReason, ...Changes]>([
   ['reported', [{ obstacle: 'reported' }], {}],
   ['unauthorized', [{ status: 401 }, {}, { status: 401 }], {}],
   ['expired', [{ ageMs: DAY_MS + 1 }], {}],
+  ['expired', [{ obstacle: 'quota', ageMs: 8 * DAY_MS }], {}],
   ['no_record', [{ execution: undefined }], {}],
   ['other_task', [{}], { tasks: [] }],
   ['other_task', [{}], { tasks: [SAVED, { ...SAVED, key: 'b' }] }],

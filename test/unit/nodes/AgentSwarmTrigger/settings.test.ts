@@ -60,7 +60,7 @@ const options = collections
 
 test("the form's defaults match the engine's, even when options are added at their default values", () => {
   const topology = { ...DEFAULTS.topology, queue: 'work' };
-  const retry = { ...DEFAULTS.retry, skipsFutile: false };
+  const retry = { ...DEFAULTS.retry, skipsFutile: false, atDailyQuota: 'snooze' };
   expect(read()).toEqual({
     ...DEFAULTS,
     topology,

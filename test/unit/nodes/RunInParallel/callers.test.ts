@@ -1,7 +1,7 @@
 import type { INode } from 'n8n-workflow';
 
 import type { ChainLink } from '../../../../nodes/lib/n8nInternals/otherExecutions/callChain';
-import { findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
+import { awaitsResponse, findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
 
 const node = (type: string, parameters: object = {}, more: Partial<INode> = {}) =>
   ({ name: type, type: `n8n-nodes-base.${type}`, typeVersion: 2, parameters, ...more }) as INode;
@@ -98,4 +98,39 @@ describe('on a worker, a request that waits for Respond to Webhook', () => {
     expect(waits(chain('executeWorkflow', 'respondToWebhook'))).toBe(true);
     expect(waits(chain('respondToWebhook', 'executeWorkflow'))).toBe(false);
   });
+});
+
+const RESPOND = node('respondToWebhook');
+const PAGES = [node('formTrigger'), node('form')];
+
+test.each<[string, ChainLink[]]>([
+  ['a chat', request(chat())],
+  ['a chat with response nodes', request(chat('responseNodes'))],
+  ['Chat Hub', [link('chat', [])]],
+  ['a webhook that responds with the last node', request(hook('lastNode'))],
+  [
+    'a webhook before Respond to Webhook',
+    [link('webhook', [hook('responseNode'), RESPOND], { ran: ['webhook'] })],
+  ],
+  ['a form that responds at the end', request(node('formTrigger', { responseMode: 'lastNode' }))],
+  ['a form before its next page', [link('webhook', PAGES, { ran: ['formTrigger'] })]],
+  ['a request to a Wait node', [link('trigger', [node('cron'), wait('webhook', 'lastNode')])]],
+  ["a chat's tool", [SUB, ...request(chat(), node('toolWorkflow', { workflowId: 'sub' }))]],
+  ['an MCP client in queue mode', [SUB, ...request(node('mcpTrigger'))]],
+  ['an MCP client in regular mode', [SUB]],
+])('%s awaits a response', (_name, chain) => {
+  expect(awaitsResponse(chain, undefined)).toBe(true);
+});
+
+test.each<[string, ChainLink[]]>([
+  ['a webhook that responds immediately', request(hook())],
+  ['a webhook after Respond to Webhook', request(hook('responseNode'), RESPOND)],
+  ['a form after its last page', request(...PAGES)],
+  ['a list that is started in the editor', [link('manual', [node('manualTrigger')])]],
+  ['a schedule that calls a sub-workflow per item', calledBy(each())],
+  ["a task's tool", calledBy(node('toolWorkflow', { workflowId: 'sub' }))],
+  ['an evaluation', [link('evaluation', [])]],
+  ['a call that does not wait', [link('integrated', [], { isDetached: true })]],
+])('%s awaits no response', (_name, chain) => {
+  expect(awaitsResponse(chain, undefined)).toBe(false);
 });
