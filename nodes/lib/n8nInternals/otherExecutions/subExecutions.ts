@@ -1,12 +1,16 @@
 import type {
+  INode,
+  INodeExecutionData,
   IRunExecutionData,
   IWorkflowExecuteAdditionalData,
   RelatedExecution,
 } from 'n8n-workflow';
 
+import { getOrInsert } from '../../../../src/internal';
 import { additionalData } from '../access/context';
 import { n8nService } from '../access/services';
 import type { WorkflowGraph } from '../runData/nodeRuns';
+import { executionKey } from '../runningExecution/execution';
 import { executionStore } from './callChain';
 
 /*
@@ -25,6 +29,11 @@ export interface SubExecution {
    * outermost call.
    */
   readonly caller: string;
+  /** The call of the sub-workflow that made this call, if any. */
+  readonly outer: SubExecution | undefined;
+  /** The node that made this call, and the items that it passed. */
+  readonly node: INode | undefined;
+  readonly input: readonly INodeExecutionData[];
   /** Whether the calling node, or any caller further up the chain, does not wait for its sub-workflow. */
   readonly isDetached: boolean;
   /**
@@ -46,6 +55,9 @@ export interface SubExecutionObserver {
 
 type ExecuteWorkflow = IWorkflowExecuteAdditionalData['executeWorkflow'];
 
+/** The observers of each execution, by `executionKey`. They share one wrapper, because a second would hide its getter. */
+const observersOf = new WeakMap<object, SubExecutionObserver[]>();
+
 /**
  * Notifies `observer` when any sub-workflow of this execution starts or returns, at any depth.
  *
@@ -59,19 +71,25 @@ export function observeSubExecutions(context: object, observer: SubExecutionObse
   const own = additionalData(context);
   const { executeWorkflow } = own;
   if (typeof executeWorkflow !== 'function') return false;
+  const observers = getOrInsert(observersOf, executionKey(context) ?? own, () => []);
+  if (observers.push(observer) > 1) return true;
   const observed =
-    (outerCaller?: string, isInDetached = false): ExecuteWorkflow =>
+    (outer?: SubExecution): ExecuteWorkflow =>
     async (info, data, options) => {
       const call: SubExecution = {
-        caller: outerCaller ?? options.node?.name ?? '',
-        isDetached: isInDetached || options.doNotWaitToFinish === true,
+        caller: outer?.caller ?? options.node?.name ?? '',
+        outer,
+        node: options.node,
+        input: options.inputData ?? [],
+        isDetached: outer?.isDetached === true || options.doNotWaitToFinish === true,
       };
       const find = (): void => {
         if (call.execution) return;
-        call.execution = findActive(options.parentExecution ?? options.inputData);
-        if (call.execution) observer.started(call, call.execution);
+        const execution = findActive(options.parentExecution ?? options.inputData);
+        call.execution = execution;
+        if (execution) for (const each of observers) each.started(call, execution);
       };
-      const inherited = observed(call.caller, call.isDetached);
+      const inherited = observed(call);
       const passed = {
         ...data,
         get executeWorkflow() {
@@ -94,7 +112,7 @@ export function observeSubExecutions(context: object, observer: SubExecutionObse
         call.hasFailed = true;
         throw error;
       } finally {
-        observer.returned(call);
+        for (const each of observers) each.returned(call);
       }
     };
   return Reflect.set(own, 'executeWorkflow', observed());
