@@ -10,6 +10,7 @@ import { flowIn } from '../n8nInternals/runData/nodeRuns';
 import {
   errorIn,
   isPassedOn,
+  itemsOf,
   lenientNodes,
   returnedErrorsIn,
   storeReturnedErrors,
@@ -52,9 +53,11 @@ function returnedItems(record: ExecutionRecord, nodes: readonly INode[]): Return
   const items = runs
     .filter((run) => run.node === lastNodeExecuted)
     .flatMap((run) =>
-      (run.task.data?.main ?? [])
-        .flatMap((output) => output ?? [])
-        .map((item) => ({ item, run, error: node && errorIn(item, run, node, returned) })),
+      itemsOf(run).map((item) => ({
+        item,
+        run,
+        error: node && errorIn(item, run, node, returned),
+      })),
     );
   const first = items.find(({ error }) => error);
   const areOwn = node && first && !isPassedOn(first.item, first.run, node, runs, lenient);

@@ -1,6 +1,6 @@
 import type { INode, INodeExecutionData, IRunExecutionData, ITaskData } from 'n8n-workflow';
 
-import { fieldsIn, firstIn, stringIn } from '../../../../src/internal';
+import { type Fields, fieldsIn, firstIn, perObject, stringIn } from '../../../../src/internal';
 import { wordingsOf } from '../access/n8nTexts';
 import { errorsWith } from './nodeRuns';
 
@@ -21,6 +21,9 @@ export interface NodeRun {
   readonly task: ITaskData;
 }
 
+export const itemsOf = ({ task }: NodeRun): INodeExecutionData[] =>
+  (task.data?.main ?? []).flatMap((items) => items ?? []);
+
 const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
 export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
 
@@ -34,6 +37,9 @@ export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
 
 /** n8n takes an item for an error if it has `error` and no other fields than these. Database nodes add the last two. */
 const ERROR_FIELDS = ['error', 'message', 'details', 'description', 'item'];
+
+export const isErrorItem = (json: Fields): boolean =>
+  Boolean(json.error) && Object.keys(json).every((name) => ERROR_FIELDS.includes(name));
 
 /** The errors that sub-workflows have returned as items. Maps an item's `json` to the objects that describe its error. */
 export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
@@ -67,7 +73,7 @@ export function errorIn(
     return [json.output];
   if (node.onError === 'stopWorkflow' || !json.error) return undefined;
   const isError =
-    Object.keys(json).every((name) => ERROR_FIELDS.includes(name)) ||
+    isErrorItem(json) ||
     (node.onError === 'continueErrorOutput' && task.data?.main?.at(-1)?.includes(item));
   return isError ? [item.error, json.error, json.details, { message: json.message }] : undefined;
 }
@@ -84,6 +90,14 @@ const textOf = ({ json: { error } }: INodeExecutionData): unknown =>
 /** Nodes of one kind, such as a request and its fallback, can fail with the same message. */
 const kindOf = (type: string): string => (type.includes('langchain.') ? 'ai' : type);
 
+/** Maps the text of each error to the first node that has output it. */
+const originsIn = perObject((runs: readonly NodeRun[]) => {
+  const items = runs.flatMap((run) =>
+    itemsOf(run).map((item) => [textOf(item), run.node] as const),
+  );
+  return new Map(items.reverse());
+});
+
 /** Returns whether an error item only repeats the error of an earlier node, as the output of a node that logs it can. */
 export function isPassedOn(
   item: INodeExecutionData,
@@ -94,9 +108,7 @@ export function isPassedOn(
 ): boolean {
   const text = textOf(item);
   if (run.task.error || text === undefined) return false;
-  const origin = runs.find(({ task }) =>
-    task.data?.main?.some((items) => items?.some((one) => textOf(one) === text)),
-  );
-  const type = lenient.find(({ name }) => name === origin?.node)?.type ?? '';
+  const origin = originsIn(runs).get(text);
+  const type = lenient.find(({ name }) => name === origin)?.type ?? '';
   return kindOf(type) !== kindOf(node.type);
 }
