@@ -60,6 +60,7 @@ export type {
 export { readTraceparent } from './base/domain/message';
 export { checkPath, parsePath } from './base/domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './base/domain/names';
+export { type FailedStep, mergeSteps, nameOfStep } from './base/domain/failedSteps';
 export type { ExecutionEnd, FailedOutput, RunEnd, RunError } from './base/domain/outcome';
 export {
   askSchema,

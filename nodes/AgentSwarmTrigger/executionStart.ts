@@ -33,6 +33,7 @@ import {
   runningWorkflow,
 } from '../lib/n8nInternals/runningExecution/execution';
 import { registerCaller } from '../lib/executions/failExecution';
+import { watchSteps } from '../lib/executions/failedSteps';
 import { takeOwnNodes } from '../lib/n8nInternals/runningExecution/workflowNodes';
 import { keepConnections } from '../lib/n8nInternals/otherExecutions/savedExecution';
 import { isDetachedCall, requestOutput } from '../lib/n8nInternals/runData/lastOutput';
@@ -77,6 +78,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   const continues = continuesAtFailedNode(trigger);
   if (continues) storeDigests(context);
   registerCaller(context);
+  watchSteps(context);
   warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
   const endSpans = startSpans(context, items);
   const redis = redisOfExecution(context);

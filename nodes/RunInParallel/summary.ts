@@ -1,9 +1,11 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { figure, formatCost, sumUsage } from '../../src/internal';
+import { figure, formatCost, nameOfStep, sumUsage } from '../../src/internal';
 import { hintOnce } from '../lib/forms/hints';
 import type { EndedGroup } from './collect';
 import type { ChildVerdict } from './verdict';
+
+const MAX_NAMES = 3;
 
 /** Shows above the node's output what became of its tasks, such as "293 done, 7 failed, $0.36". */
 export function showSummary(context: IExecuteFunctions, groups: readonly EndedGroup[]): void {
@@ -21,12 +23,21 @@ export function showSummary(context: IExecuteFunctions, groups: readonly EndedGr
     [empty.length, 'without a result'],
     [count('unneeded'), 'not needed'],
   ] as const;
+  const steps = children.flatMap(({ json, verdict }) =>
+    verdict.kind === 'done' && json.failed_steps ? [json.failed_steps] : [],
+  );
   const summary = [
-    `${figure(count('done'))} done`,
+    `${figure(count('done'))} done${steps.length > 0 ? ` (${figure(steps.length)} with failed steps)` : ''}`,
     ...counts.flatMap(([tasks, label]) => (tasks > 0 ? `${figure(tasks)} ${label}` : [])),
     ...(usage ? [formatCost(usage)] : []),
   ];
-  hintOnce(context, summary.join(', '), failed > 0 ? 'warning' : 'info');
+  hintOnce(context, summary.join(', '), failed + steps.length > 0 ? 'warning' : 'info');
+  if (steps.length > 0) {
+    const names = [...new Set(steps.flat().map(nameOfStep))];
+    const shown = `${names.slice(0, MAX_NAMES).join(', ')}${names.length > MAX_NAMES ? ' and others' : ''}`;
+    const message = `Results may be incomplete, because ${shown} failed: see failed_steps.`;
+    hintOnce(context, message, 'warning');
+  }
   const omitted = children.flatMap(({ json }) => json.result_omitted ?? []);
   if (omitted[0]) {
     const message = `${omitted.length} of ${children.length} results are missing or incomplete: see result_omitted. ${omitted[0].message}`;

@@ -9,6 +9,7 @@ import {
 import type { Operator } from '../operations/actions/operator';
 import { ValidationError } from '../base/core/errors';
 import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { describeStep } from '../base/domain/failedSteps';
 import { formatOmission } from '../base/domain/result';
 import type { RedisClient } from '../base/redis/client';
 import { parseQueueId } from '../base/redis/keys';
@@ -204,6 +205,7 @@ function formatTask(task: FoundTask): string {
     ...(task.conversation ? [`  ${formatConversation(task.conversation)}`] : []),
     ...events,
     ...nextStep(task),
+    ...(task.failed_steps ?? []).map((step) => `  ${describeStep(step)}: ${step.message}`),
     ...(progress ? [`  progress: ${formatProgress(progress)}`] : []),
     ...(usage ? [`  ${formatUsage(usage)}`] : []),
     ...(task.swarm_usage ? [`  swarm: ${formatUsage(task.swarm_usage)}`] : []),

@@ -10,6 +10,7 @@ import {
   type WithRedis,
 } from '../../../src/internal';
 import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
+import { failedStepsOf, readUnobservedCalls, watchSteps } from './failedSteps';
 import { registerCaller } from './failExecution';
 import { keptOf, readRunError } from './runError';
 import { obeyStop } from './stopWatch';
@@ -166,7 +167,9 @@ export function onExecutionEnd(
   beforeSavingSuccess(context, ({ data }) => warnOfLastErrors(data, outputsOf(data)));
   afterExecution(context, async (run) => {
     await prepareEnd(key, run);
-    await ended(readEnd(run)).catch(() => undefined);
+    const end = readEnd(run);
+    if (end.kind === 'succeeded') await readUnobservedCalls(run.data);
+    await ended({ ...end, failedSteps: failedStepsOf(run.data) }).catch(() => undefined);
   });
 }
 
@@ -190,6 +193,7 @@ export function followResumed(
   if (isTest(context)) return;
   if ((mode === 'trigger' || mode === 'integrated') && isStartedByTask(context))
     obeyStop(context, openRedis);
+  if (mode !== 'error' && isStartedByTask(context)) watchSteps(context);
   if (mode !== 'trigger' && mode !== 'retry') return;
   if (isStartedByTask(context)) registerCaller(context);
   onExecutionEnd(context, async (end) => {

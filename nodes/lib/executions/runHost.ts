@@ -29,6 +29,7 @@ import { behaviourOf } from '../forms/versions';
 import { readUnmeteredAfterWait } from './unmetered/afterWait';
 import { taskOutputsOf } from './taskOutputs';
 import { endBy, endOf, timedOut, timeOf } from './executionEnd';
+import { failedStepsOf, readUnobservedCalls } from './failedSteps';
 import { keptOf } from './runError';
 
 /**
@@ -114,8 +115,10 @@ async function readExecutionEnd(
   const { record } = saved;
   const end = endOfSaved(execution, saved);
   if (!end || !record) return end;
+  if (end.kind === 'succeeded') await readUnobservedCalls(record);
   return {
     ...end,
+    failedSteps: failedStepsOf(record),
     readUnmetered: (key) => readUnmeteredAfterWait(context, execution, record, key),
   };
 }

@@ -27,7 +27,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'task/get': {
     pages: ['send-tasks', 'scheduling-and-lookup'],
     output:
-      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled` or `unknown`. With By Key, a task is `unknown` before a trigger has recorded it, and after its record has expired. `snoozes` counts its [snoozes](../../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `quota`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`, and `hold` names the budget or quota. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, and the `reason` and `message` of a failure.',
+      '`state` is `queued`, `running`, `retrying`, `waiting`, `done`, `dead_lettered`, `canceled` or `unknown`. With By Key, a task is `unknown` before a trigger has recorded it, and after its record has expired. `snoozes` counts its [snoozes](../../behaviour/retries.md#snoozes), and `usage` covers all attempts. Before its execution begins, `waits_for` may be `budget`, `quota`, `tenant`, `rate_limit`, `outage`, `pause` or `worker`, and `hold` names the budget or quota. Other fields appear when they apply, such as `progress`, `due_at`, `callbacks`, [`failed_steps`](../../behaviour/results.md#failed-steps), and the `reason` and `message` of a failure.',
   },
   'task/cancel': {
     pages: ['undo', 'cancel'],

@@ -27,6 +27,7 @@ import { z } from 'zod/v4';
 
 import { fieldsIn } from '../core/fields';
 import { mask } from '../core/mask';
+import type { FailedStep } from './failedSteps';
 import { REFUSALS } from './refusal';
 import type { TaskOutput } from './result';
 import { type Json, jsonIn } from '../core/json';
@@ -99,6 +100,8 @@ export interface FailedOutput {
 /** How an execution ended. After a success, `outputs` holds the last node's output for each task key. */
 export type ExecutionEnd = RunEnd & {
   readonly outputs?: ReadonlyMap<string, TaskOutput | FailedOutput> | undefined;
+  /** The failed steps of the tasks that have any, by task key. */
+  readonly failedSteps?: ReadonlyMap<string, readonly FailedStep[]> | undefined;
 };
 
 /** A daily or monthly budget that has rejected a request, and should hold the other tasks too. */

@@ -76,6 +76,8 @@ const FIELDS = {
   /** The first 20 failures (comma-separated JSON), and their number. */
   failures: text('failures'),
   failureCount: counter('failure_count'),
+  /** The number of children that have failed steps. */
+  withFailedSteps: counter('with_failed_steps'),
   /** Some results are stored as separate payloads. */
   hasPayloads: flag('has_payloads'),
 

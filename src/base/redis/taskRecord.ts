@@ -1,4 +1,5 @@
 import type { StartingPoint } from '../failures/startingPoint';
+import type { FailedStep } from '../domain/failedSteps';
 import type { TaskName, TaskState } from '../domain/task';
 import {
   reportSwarmUsageIn,
@@ -219,6 +220,10 @@ const FIELDS = {
   resultSource: text('result_source') as RecordField<'automatic' | 'missing' | undefined>,
   /** The output of the workflow's last node, held here until the task is done and it becomes `result`. */
   output: text('output'),
+  /** What failed in the execution that completed the task. It may be stored just before the task is done. */
+  failedSteps: json<FailedStep[]>('failed_steps'),
+  /** Fencing token of the attempt that completed the task with Complete, or with a success after losing its lease. */
+  completedBy: number('completed_by'),
   /** The attempt history, and the history from before the last replay. Decode both with `attemptsOf`. */
   history: text('history'),
   historyBeforeReplay: text('earlier'),

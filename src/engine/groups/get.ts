@@ -1,4 +1,5 @@
 import { ValidationError } from '../../base/core/errors';
+import { type FailedStep, mergeSteps } from '../../base/domain/failedSteps';
 import type { ChildEnd, ClosedBy, GroupCounts } from '../../base/domain/groups';
 import type { ResultReport } from '../../base/domain/result';
 import { reportUsageOf, usageIn, type UsageReport } from '../../base/domain/usage';
@@ -40,6 +41,8 @@ export interface ChildReport extends ResultReport {
   readonly late?: true;
   readonly reason?: string | undefined;
   readonly message?: string | undefined;
+  /** What failed in the child, and in the tasks that continued its work, without keeping them from being done. */
+  readonly failed_steps?: readonly FailedStep[];
   /** The child's LLM usage at the time it ended. Absent if it made no LLM request. */
   readonly usage?: UsageReport | undefined;
   /** LLM usage including the tasks that the child fanned out or handed its work to. Absent if it equals `usage`. */
@@ -106,13 +109,14 @@ export async function getChildren(
   const length = Math.max(0, Math.min(max, total - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
-  const [registered, ended, reported, used, notes] = await redis.ask((client) =>
+  const [registered, ended, reported, used, notes, steps] = await redis.ask((client) =>
     Promise.all([
       client.hmget(children, ...indexes),
       client.hmget(completions, ...indexes),
       client.hmget(results, ...indexes),
       client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
       client.hmget(children, ...indexes.map((index) => `held:${index}`)),
+      client.hmget(children, ...indexes.map((index) => `steps:${index}`)),
     ]),
   );
   const stored = registered.flatMap((child, at) => {
@@ -129,6 +133,7 @@ export async function getChildren(
       ref,
       ...end,
       ...(note && { message: withHoldNote(end.message, note) }),
+      ...(steps[at] != null && { failed_steps: parseSteps(steps[at]) }),
       ...swarmUsageOf(used[at], end.usage),
       // In a canceled group, report an unfinished child as canceled: the trigger drops its message on delivery.
       ...(canceledAt !== undefined && ended[at] == null && { state: 'canceled' as const }),
@@ -136,6 +141,12 @@ export async function getChildren(
     };
   });
   return await withResults(redis, id, stored);
+}
+
+/** @param stored the failed steps of each of a child's tasks, as `addChildSteps.lua` writes them */
+function parseSteps(stored: string): FailedStep[] {
+  const tasks = JSON.parse(stored) as [key: string, steps: string][];
+  return mergeSteps(tasks.flatMap(([, steps]) => JSON.parse(steps) as FailedStep[]));
 }
 
 /** @param stored the usage of the child and its descendants, as the JSON that `addNestedUsage.lua` writes */

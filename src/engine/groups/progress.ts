@@ -58,6 +58,7 @@ const END_FIELDS = [
   'error',
   'result',
   'resultSource',
+  'failedSteps',
   'delegatedTo',
   'usage',
   'firstSeenAt',
@@ -87,6 +88,7 @@ export class GroupProgress {
   /**
    * Reads how a child task ended and counts it in its group. Does nothing if the task has not ended. Also skips a task
    * that passed its work on with Fan Out or Hand Off, because the group counts the follow-up task instead.
+   * The group gets the failed steps of both.
    */
   async countTask(child: GroupMembership, task: TaskName): Promise<void> {
     const { state, reason, error, usage, ...record } = await this.wait(() =>
@@ -95,6 +97,8 @@ export class GroupProgress {
     const { firstSeenAt: from, endedAt: to } = record;
     const span = from && to ? ([from, to, record.failedAttempts + 1] as const) : undefined;
     if (state === 'done') {
+      // Before the count, which may close the group and resume its parent.
+      if (record.failedSteps) await this.addSteps(child, task, JSON.stringify(record.failedSteps));
       if (record.delegatedTo === undefined) {
         const { result, claims } = resultOf(record.result);
         await this.count(
@@ -160,6 +164,16 @@ export class GroupProgress {
     return reply !== 'stopped';
   }
 
+  private async addSteps(
+    { group, nonce, index }: GroupMembership,
+    { key }: TaskName,
+    failedSteps: string,
+  ): Promise<void> {
+    const { redis } = this;
+    const args = { nonce, index, taskKey: key, failedSteps };
+    await this.wait(() => addChildStepsScript.run(redis, redis.keys.groupKeys(group), args));
+  }
+
   private async wait<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return await retryWhileUnavailable(operation, { ...this.retry, ...(signal && { signal }) });
   }
@@ -180,6 +194,11 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
     lua.reply<
       [kind: 'counted' | 'already' | 'late' | 'unknown', queueId: string, ttlMs?: number]
     >(),
+});
+
+const addChildStepsScript = luaScript(__dirname, 'addChildSteps', {
+  keys: GROUP_KEYS,
+  args: { nonce: lua.text, index: lua.numeral, taskKey: lua.text, failedSteps: lua.text },
 });
 
 const admitChildScript = luaScript(__dirname, 'admitChild', {

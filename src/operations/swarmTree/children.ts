@@ -27,6 +27,7 @@ const FIELDS = [
   'delegatedTo',
   'childGroups',
   'deadLetterId',
+  'failedSteps',
 ] as const;
 
 export interface SwarmTask extends TaskName {

@@ -45,6 +45,8 @@ export interface GroupHead extends GroupName {
   /** When the join task ended, or the waiting execution resumed. */
   readonly continuedAt: number | undefined;
   readonly hasDeadJoin: boolean;
+  /** The number of children that have failed steps. */
+  readonly withFailedSteps: number;
   readonly isAbandoned: boolean;
   readonly usage: UsageReport | undefined;
   readonly swarmUsage: UsageReport | undefined;
@@ -70,6 +72,7 @@ const FIELDS = [
   'lateAt',
   'joinEndedAt',
   'hasDeadJoin',
+  'withFailedSteps',
   'isAbandoned',
   'stopsChildren',
   'unpublished',
@@ -127,6 +130,7 @@ function headOf(
     vhost: task ? parseQueueId(task.queueId).vhost : about.vhost,
     join,
     minDone: record.minDone,
+    withFailedSteps: record.withFailedSteps,
     openedAt,
     deadline,
     closedAt: record.closedAt,

@@ -4,15 +4,26 @@ import type { Dashboard } from './dashboard';
 import { type FormFields, oneOf } from './forms';
 
 /** The filters of a task list. The field names match the URL's query parameters. */
-export interface ListParams extends Pick<TaskFilter, 'text' | 'tenant' | 'error' | 'order'> {
+export interface ListParams extends Pick<
+  TaskFilter,
+  'text' | 'tenant' | 'error' | 'steps' | 'order'
+> {
   readonly queue?: string | undefined;
 }
 
-export const listParamsOf = ({ queue, text, tenant, error, order }: FormFields): ListParams => ({
+export const listParamsOf = ({
+  queue,
+  text,
+  tenant,
+  error,
+  steps,
+  order,
+}: FormFields): ListParams => ({
   queue: queue || undefined,
   text: text?.trim() || undefined,
   tenant: tenant?.trim() || undefined,
   error: error || undefined,
+  steps: steps ? oneOf('steps', steps, ['failed'] as const) : undefined,
   order: order ? oneOf('order', order, ['asc', 'desc'] as const) : undefined,
 });
 

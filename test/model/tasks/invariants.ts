@@ -39,7 +39,8 @@ type Field =
   | 'timed_out'
   | 'result'
   | 'result_source'
-  | 'output';
+  | 'output'
+  | 'failed_steps';
 
 /** A task's record, as stored in its Redis hash. */
 export type Hash = Readonly<Partial<Record<Field, string>>>;
@@ -228,6 +229,8 @@ function brokenInvariants(transition: Transition): string[] {
     fingerprint !== undefined &&
     before.fingerprint !== undefined &&
     !fingerprint.startsWith(before.fingerprint);
+  const runOfSteps = /"http_status":(\d+)/.exec(after.failed_steps ?? '')?.[1];
+  const runOfResult = /of (\d+)/.exec(after.result ?? '')?.[1];
   const withPast = { ...before, past: after.past ?? '' };
 
   const rules: [holds: boolean, rule: string][] = [
@@ -316,6 +319,18 @@ function brokenInvariants(transition: Transition): string[] {
         after.state !== 'done' ||
         (after.result_source === 'automatic' && (after.result ?? 'none') === before.output),
       'a recorded output is the result from the moment that its task is done',
+    ],
+    [
+      after.state !== 'done' || !runOfSteps || !runOfResult || runOfSteps === runOfResult,
+      'the failed steps of a done task are those of the run whose output is its result',
+    ],
+    [
+      !isCompleted(before) ||
+        !before.failed_steps ||
+        Boolean(after.failed_steps) ||
+        isNewTask ||
+        rankOf(after) > rankOf(before),
+      'a completed task keeps its failed steps',
     ],
   ];
   return rules.flatMap(([holds, rule]) => (holds ? [] : [rule]));

@@ -4,6 +4,7 @@ import type { Cluster, Redis } from 'ioredis';
 
 import { ValidationError } from '../../../src/base/core/errors';
 import { consumerSchema } from '../../../src/base/domain/settings';
+import type { FailedStep } from '../../../src/base/domain/failedSteps';
 import type { DeliveryItem } from '../../../src/base/domain/host';
 import type { RunEnd } from '../../../src/base/domain/outcome';
 import { fingerprint } from '../../../src/base/domain/taskBody';
@@ -65,6 +66,7 @@ export interface SimulatedRun {
   /** Whether the run is long past its Task Timeout, and therefore cannot extend its lease. */
   isOverdue?: boolean;
   inPlace?: InPlaceWait;
+  readonly hasFailedStep?: boolean;
 }
 
 /**
@@ -180,7 +182,9 @@ export class Simulation {
     // Ask the record, because Redis forgets a final outcome when it loses the record.
     const isInterrupted = notDone?.includes(`!${run.token.fence}`) === true;
     run.completed ||= outcome.kind === 'complete' && !isInterrupted;
-    const reply = await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
+    const reported =
+      outcome.kind === 'complete' ? { ...outcome, failedSteps: stepsOf(run) } : outcome;
+    const reply = await reportOutcome(this.redis, run.token, reported).catch(ifRefused);
     if (isInterrupted && reply?.recorded) throw new Error('a final outcome was replaced');
   }
 
@@ -193,7 +197,8 @@ export class Simulation {
     run.completed = true;
     const output: TaskOutput = json === undefined ? { kind: 'none' } : outputOf(json);
     const outputs = new Map([[token.key, output]]);
-    await reportExecutionEnd(this.redis, token, { kind: 'succeeded', outputs });
+    const failedSteps = new Map([[token.key, stepsOf(run, 2)]]);
+    await reportExecutionEnd(this.redis, token, { kind: 'succeeded', outputs, failedSteps });
   }
 
   /** Takes a backup of RabbitMQ, including the consumers' unacked messages. */
@@ -350,7 +355,15 @@ export class Simulation {
       this.invariants.violations.push(`two runs of ${token.key} have the same fence`);
     }
     return new Promise((resolve) => {
-      this.runs.push({ process, token, end: resolve, succeeded: false, completed: false });
+      const hasFailedStep = this.runs.length % 2 === 0;
+      this.runs.push({
+        process,
+        token,
+        end: resolve,
+        succeeded: false,
+        completed: false,
+        hasFailedStep,
+      });
     });
   }
 }
@@ -361,6 +374,13 @@ export class Simulation {
  */
 export function ifRefused(error: unknown): void {
   if (!(error instanceof ValidationError)) throw error;
+}
+
+/** Gives every other run a failed step, whose `http_status` is the run's fencing token. */
+function stepsOf({ token, hasFailedStep }: SimulatedRun, count = 1): FailedStep[] {
+  return hasFailedStep
+    ? [{ kind: 'tool', node: 'Tool', message: '', http_status: token.fence, count }]
+    : [];
 }
 
 export function bodyOf({ key, version, tenant }: SimulatedTask) {

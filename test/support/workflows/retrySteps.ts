@@ -81,7 +81,8 @@ export function retrySteps(mode: SharedMode = MODE) {
     const flow = new Flow(stage, `={{ ${TASK}.data.text }}`);
     await build(flow);
     const trigger = flow.node.trigger(queue, {
-      ...{ initialBackoffSeconds: 0.1, backoffMultiplier: 1, prices: { models: models.prices } },
+      ...{ initialBackoffSeconds: 0.1, backoffMultiplier: 1 },
+      ...(models.prices.length > 0 && { prices: { models: models.prices } }),
       ...options.trigger,
     });
     const id = await flow.publish(

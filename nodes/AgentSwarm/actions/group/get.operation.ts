@@ -20,6 +20,7 @@ const FOR_AGENTS = [
   'message',
   'result',
   'result_omitted',
+  'failed_steps',
 ];
 
 const form = {

@@ -9,6 +9,7 @@ import {
 } from '../../../../src/internal';
 import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
 import { beforeExecutionEnd, endOf } from '../../../lib/executions/executionEnd';
+import { readStepsSoFar } from '../../../lib/executions/failedSteps';
 import { refusalsIn, refuseResult } from '../../../lib/executions/refusedResults';
 import { flowContextOf } from '../../../lib/n8nInternals/otherExecutions/executionRecord';
 import { withoutDelivery } from '../../../lib/executions/taskOutputs';
@@ -46,7 +47,8 @@ export const completeOperation = outcomeOperation({
     ),
   },
   options,
-  read({ parameters, context, reach }, withRedis) {
+  async read({ parameters, context, reach }, withRedis) {
+    const stepsOf = await readStepsSoFar(context);
     const watchFile = fileWatcher(context, 'Result');
     const json = parameters.json('result', 'Result');
     const text = parameters.text('result', 'Result');
@@ -93,10 +95,12 @@ export const completeOperation = outcomeOperation({
     };
     return async (index, delivery) => {
       const schema = unlessEmpty(schemaOf(index));
+      const failedSteps = stepsOf(delivery);
       let result: unknown;
       if (schema === undefined) {
         const given = readGiven(index);
-        if (omitsResult && !isJson(given)) return { kind: 'complete', isNotJson: true };
+        if (omitsResult && !isJson(given))
+          return { kind: 'complete', isNotJson: true, failedSteps };
         result = unlessEmpty(clean(checkDepth('Result', given), delivery));
       } else {
         try {
@@ -111,6 +115,7 @@ export const completeOperation = outcomeOperation({
       const named = claimsWithin(result);
       return {
         kind: 'complete',
+        failedSteps,
         ...(behaviour.checksMemoryForSmallResults && { checksMemory: true }),
         ...(omitsResult && { omitsResult }),
         ...(result !== undefined && { result: result as Json }),

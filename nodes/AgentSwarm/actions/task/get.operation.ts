@@ -17,6 +17,7 @@ const FOR_AGENTS = [
   'group',
   'result',
   'result_omitted',
+  'failed_steps',
 ];
 
 /** Looks up a task. The state is "unknown" if the task never arrived or its record has expired. */

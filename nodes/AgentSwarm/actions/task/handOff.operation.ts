@@ -11,6 +11,7 @@ import {
 import { readBrokerSettings } from '../../../lib/forms/credentials';
 import { field } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { readStepsSoFar } from '../../../lib/executions/failedSteps';
 import { readTrace } from '../../../lib/executions/origin';
 import { fileWatcher } from '../../files';
 import { destinationFields, destinationOf, taskField, unlessEmpty } from './fields';
@@ -67,6 +68,7 @@ export const handOffOperation = taskOperation({
     const broker = await readBrokerSettings(context);
     const traceparent = readTrace(parameters, finder);
     const watchFile = fileWatcher(context, 'Data');
+    const stepsOf = await readStepsSoFar(context);
     return (index, delivery) => {
       const task = finder.taskNamed(delivery);
       if (!task) {
@@ -96,6 +98,7 @@ export const handOffOperation = taskOperation({
       watchFile(index, request);
       return {
         broker,
+        failedSteps: stepsOf(delivery),
         passOn: reach.passOn,
         request: request as HandOffWork['request'],
         unknown: unknown as HandOffWork['unknown'],
@@ -105,11 +108,11 @@ export const handOffOperation = taskOperation({
       };
     };
   },
-  async report(withRedis, task, { broker, ...work }, stop) {
+  async report(withRedis, task, { broker, failedSteps, ...work }, stop) {
     const sent = await withPublisher(broker, (publisher) =>
       handOff({ task, ...work, publisher, withRedis }),
     );
-    const outcome = { kind: 'complete', result: { handed_off: { ...sent } } } as const;
+    const outcome = { kind: 'complete', result: { handed_off: { ...sent } }, failedSteps } as const;
     await reportOutcomeWithRetry(withRedis, task, outcome, stop);
     return { ...sent, test: false };
   },

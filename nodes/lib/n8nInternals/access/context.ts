@@ -5,6 +5,7 @@ import type {
   INodeTypes,
   IRun,
   IRunExecutionData,
+  ITaskData,
   IWorkflowBase,
   IWorkflowExecuteAdditionalData,
   IWorkflowSettings,
@@ -41,6 +42,8 @@ interface AdditionalData {
     readonly handlers?: {
       readonly workflowExecuteAfter?: ((run: IRun) => unknown)[];
       readonly workflowExecuteResume?: unknown[];
+      readonly nodeExecuteBefore?: ((node: string, run: ITaskData) => unknown)[];
+      readonly nodeExecuteAfter?: ((node: string, run: ITaskData) => unknown)[];
     };
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;

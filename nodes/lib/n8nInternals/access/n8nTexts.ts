@@ -52,6 +52,9 @@ export const N8N_TEXTS = {
     wordings: ['Agent stopped due to max iterations.'],
   },
 
+  /** Begins the response with which Call n8n Workflow Tool and the first HTTP Request Tool report an error. */
+  toolError: ofAiNodes('There was an error: '),
+
   // The errors that no retry can fix: see `futileErrors.ts`.
   maxIterations: ofAiNodes(
     'The agent could not complete the task within the allowed number of iterations',

@@ -6,9 +6,11 @@ import type {
   IPairedItemData,
   IRunExecutionData,
   ISourceData,
+  ITaskData,
 } from 'n8n-workflow';
 
 import { nodesOfWorkflow } from '../runningExecution/workflowNodes';
+import { noteOf } from './agentNotes';
 import { flowIn } from './nodeRuns';
 import {
   errorIn,
@@ -81,7 +83,7 @@ export interface LastFailure {
 }
 
 /** The indexes of the trigger's items that an item may come from. */
-type Origins = ReadonlySet<number>;
+export type Origins = ReadonlySet<number>;
 
 /** Returns the final output for each trigger item, or undefined if `requestOutput` was not called in the execution. */
 export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined {
@@ -166,6 +168,8 @@ export const mainRunsOf = (
 const byStart = ({ task: one }: NodeRun, { task: other }: NodeRun): number =>
   one.startTime - other.startTime || one.executionIndex - other.executionIndex;
 
+const sourceOf = ({ task }: NodeRun): ITaskData['source'] => noteOf(task).source ?? task.source;
+
 const outputId = (node: string, run = 0, output = 0): string => `${run} ${output} ${node}`;
 
 const sourceId = ({ previousNode, previousNodeRun, previousNodeOutput }: ISourceData): string =>
@@ -179,7 +183,7 @@ function finalItemsOf(
   runs: readonly NodeRun[],
   { ignored }: Plan,
 ): (run: NodeRun) => INodeExecutionData[] {
-  const sources = runs.flatMap(({ task }) => task.source.flatMap((one) => one ?? []));
+  const sources = runs.flatMap((run) => sourceOf(run).flatMap((one) => one ?? []));
   const consumed = new Set(sources.map(sourceId));
   return ({ node, index, task }) =>
     (task.data?.main ?? []).flatMap((items, output) => {
@@ -192,17 +196,17 @@ function finalItemsOf(
  * Traces paired items downstream from the trigger.
  *
  * @returns `origins`: the trigger items that each output item derives from; `handled`: the trigger items that each run
- *   processed
+ *   processed; `inputsOf`: the origins of each item of a run's first input
  */
-function traceOrigins(runs: readonly NodeRun[], trigger: string, everyone: Origins) {
+export function traceOrigins(runs: readonly NodeRun[], trigger: string, everyone: Origins) {
   const origins = new Map<INodeExecutionData, Origins>();
   const handled = new Map<NodeRun, Origins>();
   const byOutput = new Map<string, readonly Origins[]>();
   const itemsFrom = (source: ISourceData | null | undefined) =>
     source ? (byOutput.get(sourceId(source)) ?? [everyone]) : [];
   for (const run of runs) {
-    const { source, data } = run.task;
-    const outputs = data?.main ?? [];
+    const source = sourceOf(run);
+    const outputs = run.task.data?.main ?? [];
     const anyInput = union(source.flatMap(itemsFrom));
     const unknown = anyInput.size > 0 ? anyInput : everyone;
     // A node's only output item may be a summary of all its input items. If the node does not set `pairedItem`, n8n
@@ -227,11 +231,11 @@ function traceOrigins(runs: readonly NodeRun[], trigger: string, everyone: Origi
     });
     handled.set(run, union([anyInput, ...found.flat()]));
   }
-  return { origins, handled };
+  return { origins, handled, inputsOf: (run: NodeRun) => itemsFrom(sourceOf(run)[0]) };
 }
 
 /** Returns the union of `sets`. Many items share the same Set object, so each distinct object is read only once. */
-function union(sets: readonly Origins[]): Origins {
+export function union(sets: readonly Origins[]): Origins {
   const [first, ...others] = new Set(sets);
   return first && others.length === 0
     ? first

@@ -1,6 +1,7 @@
 import type {
   IExecuteFunctions,
   IRun,
+  ITaskData,
   IWorkflowBase,
   IWorkflowSettings,
   WorkflowExecuteMode,
@@ -45,6 +46,24 @@ export function beforeNode(context: object, handler: (node: string) => Promise<v
 /** Registers a handler for when n8n has recorded a node run. n8n awaits the handler, unless the node is a sub-node. */
 export function afterNode(context: object, handler: (node: string) => Promise<void>): void {
   additionalData(context).hooks?.addHandler?.('nodeExecuteAfter', handler);
+}
+
+/**
+ * Calls `handler` at the very moment when a run starts or ends. n8n does not wait for the hooks of a sub-node, so behind
+ * another handler the run could have changed again. Ignores the handler's errors.
+ */
+export function observeRuns(
+  context: object,
+  event: 'nodeExecuteBefore' | 'nodeExecuteAfter',
+  handler: (node: string, run: ITaskData) => void,
+): void {
+  additionalData(context).hooks?.handlers?.[event]?.unshift((node, run) => {
+    try {
+      handler(node, run);
+    } catch {
+      // An error would fail the execution.
+    }
+  });
 }
 
 /**

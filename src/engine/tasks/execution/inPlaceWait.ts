@@ -3,7 +3,7 @@ import type { LiveToken } from '../../../base/domain/task';
 import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
-import { recordOutcome, reportExecutionEnd } from '../outcomes/reportOutcome';
+import { addFailedSteps, recordOutcome, reportExecutionEnd } from '../outcomes/reportOutcome';
 
 /*
  * An execution can wait for other tasks "in place": it keeps running instead of being suspended. Those tasks may need
@@ -114,6 +114,7 @@ export async function reportEndAfterWait(
   if (end.kind !== 'failed' || tasks <= 1) return await reportExecutionEnd(redis, token, end);
   const { message } = end.error;
   await recordOutcome(redis, token, { kind: 'retry_later', afterMs: 0, counts: false, message });
+  await addFailedSteps(redis, token, end);
 }
 
 const recordInPlaceScript = luaScript(__dirname, 'recordInPlace', {

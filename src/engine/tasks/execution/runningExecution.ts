@@ -9,7 +9,7 @@ import { lua } from '../../../base/redis/scriptTypes';
 import type { ExecutionEnd } from '../../../base/domain/outcome';
 import type { LiveToken } from '../../../base/domain/task';
 import { InPlaceWait } from './inPlaceWait';
-import { reportExecutionEnd } from '../outcomes/reportOutcome';
+import { addFailedSteps, reportExecutionEnd } from '../outcomes/reportOutcome';
 
 export interface FollowedExecution {
   /**
@@ -135,6 +135,7 @@ async function recordEnd(
       const fences = some.map(({ fence }) => fence);
       await endIdleExecutionScript.run(redis, keysOf(redis, some), { fences });
     });
+    await Promise.all(tokens.map((token) => addFailedSteps(redis, token, end)));
   } else {
     await Promise.all(tokens.map((token) => reportExecutionEnd(redis, token, end)));
   }

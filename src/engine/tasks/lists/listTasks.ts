@@ -28,11 +28,13 @@ import {
 export interface TaskFilter extends InputAccess {
   /** The state to list. `retrying` excludes retries that are already due, which count as queued in RabbitMQ. */
   readonly state: ListedState;
-  /** Case-insensitive search words. Each must occur in the name, IDs, ref, tenant, group or last error. */
+  /** Case-insensitive search words. Each must occur in the name, IDs, ref, tenant, group, last error or failed steps. */
   readonly text?: string | undefined;
   readonly tenant?: string | undefined;
   /** Selects tasks whose last error has this `LastError.cause`. */
   readonly error?: string | undefined;
+  /** Selects the tasks that have failed steps. */
+  readonly steps?: 'failed' | undefined;
   /**
    * Sort direction. Retrying tasks are sorted by their next attempt, soonest first by default. Other tasks are sorted
    * by when they entered the state, newest first by default.
@@ -85,7 +87,7 @@ export async function listTasks(
       rowOf(task, record, query),
     );
   await reconcileAll(redis, queueIds);
-  if (query.text?.trim() || query.tenant || query.error) {
+  if (query.text?.trim() || query.tenant || query.error || query.steps) {
     const { entries, isCapped } = await scan(redis, queueIds, query, MAX_SCANNED, matcherOf(query));
     return { rows: await readRows(entries.slice(offset, end)), count: entries.length, isCapped };
   }
@@ -272,13 +274,18 @@ function matcherOf(filter: TaskFilter): (task: TaskName, record: FilterRecord) =
     .filter(Boolean);
   return (task, record) => {
     if (filter.tenant && !isSameName(record.tenant ?? '', filter.tenant)) return false;
+    if (filter.steps && !record.failedSteps) return false;
     if (!filter.error && words.length === 0) return true;
     const error = lastErrorOf(record);
     if (filter.error && error?.cause !== filter.error) return false;
     const { name, key, taskId, ref, tenant, group } = describeRecord(task, record, filter);
     const ids = [key, taskId, group].flatMap((id) => id ?? []);
+    const errors = [error, ...(record.failedSteps ?? [])].flatMap((one) => [
+      one?.message,
+      one?.node,
+    ]);
     const [all = '', readable = ''] = [ids, ids.filter((id) => !isGeneratedId(id))].map((some) =>
-      folded([name, ref, tenant, error?.message, error?.node, ...some].join('\n')),
+      folded([name, ref, tenant, ...errors, ...some].join('\n')),
     );
     // Do not search generated IDs for short words, because a word such as "401" occurs in many hashes by chance.
     return words.every((word) => (word.length < 8 ? readable : all).includes(word));

@@ -16,7 +16,8 @@ export interface LastError {
   readonly cause: string;
 }
 
-type AsStored = 'firstSeenAt' | 'endedAt' | 'failedAttempts' | 'execution' | 'usage';
+type AsStored =
+  'firstSeenAt' | 'endedAt' | 'failedAttempts' | 'execution' | 'usage' | 'failedSteps';
 
 /** One row of a task list. Timestamps are Unix time in ms. */
 export interface TaskRow extends TaskDescription, TaskRecord<AsStored> {
@@ -29,7 +30,7 @@ export interface TaskRow extends TaskDescription, TaskRecord<AsStored> {
   readonly lastError: LastError | undefined;
 }
 
-export const FILTER_FIELDS = [...DESCRIPTION_FIELDS, 'history'] as const;
+export const FILTER_FIELDS = [...DESCRIPTION_FIELDS, 'history', 'failedSteps'] as const;
 export const ROW_FIELDS = [
   ...FILTER_FIELDS,
   'firstSeenAt',
@@ -67,10 +68,10 @@ export function rowOf(
   record: TaskRecord<(typeof ROW_FIELDS)[number]>,
   access: InputAccess,
 ): TaskRow {
-  const { state, firstSeenAt, endedAt, failedAttempts, execution, usage } = record;
+  const { state, firstSeenAt, endedAt, failedAttempts, execution, usage, failedSteps } = record;
   return {
     ...describeRecord(task, record, access),
-    ...{ firstSeenAt, endedAt, failedAttempts, execution, usage },
+    ...{ firstSeenAt, endedAt, failedAttempts, execution, usage, failedSteps },
     startedAt: record.lastStartedAt ?? firstSeenAt,
     dueAt: state === 'retrying' || state === 'waiting' ? record.retryAt : undefined,
     attemptsUsed: failedAttempts + (state === 'retrying' || state === 'canceled' ? 0 : 1),

@@ -1,6 +1,7 @@
 import { reportCallbacksOf } from '../../callbacks/pending';
 import type { CallbackReport } from '../../callbacks/urls';
 import { type ConversationRecord, readConversation } from '../../conversations/lookup';
+import type { FailedStep } from '../../../base/domain/failedSteps';
 import { parseMembership } from '../../../base/domain/groups';
 import type { UsageReport } from '../../../base/domain/usage';
 import type { TaskName } from '../../../base/domain/task';
@@ -43,6 +44,8 @@ export interface TaskReport extends ResultReport {
   readonly message?: string | undefined;
   /** The ID of the group in which the task is a child. */
   readonly group?: string | undefined;
+  /** What failed inside a task that is done. Absent if nothing did. */
+  readonly failed_steps?: readonly FailedStep[] | undefined;
   /** LLM usage of all attempts, including those before a replay. Absent if the task made no LLM request. */
   readonly usage?: UsageReport | undefined;
   /** LLM usage of the task and all its descendants. Absent if the descendants made no LLM request. */
@@ -198,6 +201,7 @@ async function reportRecord(
     group: parseMembership(found.membership)?.group,
     result,
     ...aboutResult,
+    ...(found.state === 'done' && found.failedSteps && { failed_steps: found.failedSteps }),
     usage: found.usage,
     ...(found.swarmUsage && { swarm_usage: found.swarmUsage }),
     progress: progressIn(found),

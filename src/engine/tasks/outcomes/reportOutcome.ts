@@ -1,5 +1,6 @@
 import { formatError, ValidationError } from '../../../base/core/errors';
 import { groupJoinedBy } from '../../../llm/spending/swarmLedger';
+import { type FailedStep, serializeSteps } from '../../../base/domain/failedSteps';
 import { parseMembership } from '../../../base/domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
 import { DAY_MS } from '../../../base/core/time';
@@ -36,6 +37,8 @@ interface CompleteOptions {
   readonly omitsResult?: boolean | undefined;
   /** Completes the task with `result_omitted`, because the node could not convert its result to JSON. */
   readonly isNotJson?: boolean | undefined;
+  /** What has failed in the execution so far. */
+  readonly failedSteps?: readonly FailedStep[] | undefined;
 }
 
 /** Outcomes that a node reports for its delivery. */
@@ -76,7 +79,7 @@ type Reply = [
 export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
-  { checksMemory, omitsResult, isNotJson, isFinal, ...outcome }: NodeOutcome,
+  { checksMemory, omitsResult, isNotJson, failedSteps, isFinal, ...outcome }: NodeOutcome,
 ): Promise<OutcomeReceipt> {
   const { key } = token;
   const prepared =
@@ -84,7 +87,7 @@ export async function reportOutcome(
       ? await prepareComplete(redis, token, outcome, { checksMemory, omitsResult, isNotJson })
       : undefined;
   const [reply, before] = prepared
-    ? await recordComplete(redis, token, prepared)
+    ? await recordComplete(redis, token, prepared, failedSteps)
     : await recordOutcome(redis, token, outcome, {
         deletesResponses: doubtsResponses(outcome),
         isFinal,
@@ -138,8 +141,10 @@ async function recordComplete(
   redis: RedisClient,
   token: LiveToken,
   stored: StoredResult,
+  failedSteps: readonly FailedStep[] | undefined,
 ): Promise<Reply> {
-  const reply = await recordOutcome(redis, token, { kind: 'complete', ...stored } as TaskOutcome);
+  const outcome = { kind: 'complete', ...stored } as TaskOutcome;
+  const reply = await recordOutcome(redis, token, outcome, { failedSteps });
   if (reply[0] !== 'recorded') await discardResult(redis, token, stored);
   return reply;
 }
@@ -177,8 +182,9 @@ export function reportOutcomeWithRetry(
 }
 
 /**
- * Records how an execution ended, and atomically stores its output as the task's result. Does nothing if a node has
- * already reported an outcome. If the execution no longer owns the task, only a success is accepted.
+ * Records how an execution ended, and atomically stores its failed steps, and its output as the task's result. If a node
+ * has already reported an outcome, only the failed steps are updated. If the execution no longer owns the task, only a
+ * success is accepted.
  *
  * @param as Pass `complete` to record a success regardless of the task's state, such as after a manual retry in n8n.
  * @throws UnavailableError while Redis is unavailable; safe to retry
@@ -186,21 +192,43 @@ export function reportOutcomeWithRetry(
 export async function reportExecutionEnd(
   redis: RedisClient,
   token: LiveToken,
-  { outputs, ...end }: ExecutionEnd,
+  ended: ExecutionEnd,
   as: 'ended' | 'complete' = 'ended',
 ): Promise<void> {
+  const { outputs, failedSteps, ...end } = ended;
   const own = outputs?.get(token.key);
   if (own?.kind === 'failed') {
     await recordOutcome(redis, token, { kind: 'fail', error: own.error, isUnhandled: true });
     // The end no longer decides the outcome, but it unblocks the task's conversation.
     await recordOutcome(redis, token, { kind: 'ended', end });
-    return;
+  } else {
+    const output = own && (await prepareOutput(redis, token, own));
+    const outcome: TaskOutcome = as === 'ended' ? { kind: as, end } : { kind: as };
+    const details = { output, failedSteps: failedSteps?.get(token.key) };
+    const [reply] = await recordOutcome(redis, token, outcome, details);
+    if (output && reply !== 'recorded') await discardResult(redis, token, output);
   }
-  const output = own && (await prepareOutput(redis, token, own));
-  const outcome: TaskOutcome = as === 'ended' ? { kind: as, end } : { kind: as };
-  const [reply] = await recordOutcome(redis, token, outcome, { output });
-  if (output && reply !== 'recorded') await discardResult(redis, token, output);
+  await addFailedSteps(redis, token, ended);
 }
+
+/** Updates the failed steps of a task, if the execution that has ended had completed it before. */
+export async function addFailedSteps(
+  redis: RedisClient,
+  { queueId, key, fence }: LiveToken,
+  end: ExecutionEnd,
+): Promise<void> {
+  const failedSteps = serializeSteps(end.failedSteps?.get(key));
+  if (failedSteps === undefined) return;
+  const task = redis.keys.task(queueId, key);
+  const membership = await addFailedStepsScript.run(redis, { task }, { fence, failedSteps });
+  await afterEnd(redis, { queueId, key, child: parseMembership(membership) });
+}
+
+const addFailedStepsScript = luaScript(__dirname, 'addFailedSteps', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, failedSteps: lua.text },
+  reply: lua.reply<string>(),
+});
 
 /** Records the end of an execution, and retries for up to five minutes while Redis is unavailable. */
 export function reportExecutionEndWithRetry(
@@ -222,10 +250,12 @@ export async function recordOutcome(
     deletesResponses,
     isFinal,
     output,
+    failedSteps,
   }: {
     deletesResponses?: boolean;
     isFinal?: boolean | undefined;
     output?: StoredResult | undefined;
+    failedSteps?: readonly FailedStep[] | undefined;
   } = {},
 ): Promise<Reply> {
   const { keys } = redis;
@@ -251,6 +281,7 @@ export async function recordOutcome(
       deletesResponses,
       isFinal,
       output: output && serializeOutput(output),
+      failedSteps: serializeSteps(failedSteps),
     },
   );
   const [kind, , membership] = reply;
@@ -319,6 +350,7 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
     deletesResponses: lua.optional(lua.flag),
     isFinal: lua.optional(lua.flag),
     output: lua.optional(lua.text),
+    failedSteps: lua.optional(lua.text),
   },
   reply: lua.reply<Reply>(),
 });

@@ -1,6 +1,6 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
-import { counted, figure, sentence } from '../../../base/core/format';
+import { counted, figure, sentence, sum } from '../../../base/core/format';
 import { shorten } from '../../../base/core/text';
 import { replayAdvice } from '../../../operations/monitoring/advice';
 import { readPause } from '../../../engine/queues/controls';
@@ -200,6 +200,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
       </Callout>
     )),
     closedEarly(swarm),
+    failedSteps(swarm),
   ].filter(Boolean);
   return problems.length === 0 ? null : (
     <section class="card" aria-label="Problems">
@@ -314,6 +315,25 @@ function stalledQueue({ name, isPaused, workflowId }: StalledQueue) {
       <WorkflowLink isButton workflowId={workflowId}>
         Open workflow
       </WorkflowLink>
+    </Callout>
+  );
+}
+
+function failedSteps({ tree }: Swarm) {
+  const [first, ...others] = tree.groups.filter(({ withFailedSteps }) => withFailedSteps > 0);
+  if (!first) return undefined;
+  const count = sum([first, ...others].map(({ withFailedSteps }) => withFailedSteps));
+  // The task list can search for only one group.
+  const text = others.length === 0 ? first.group : undefined;
+  return (
+    <Callout
+      tone="warn"
+      title={`${counted(count, 'task is', 'tasks are')} done with failed steps.`}
+      detail="A tool failed, or the workflow went past an error, so results may be incomplete."
+    >
+      <LinkButton href={link('tasks', { state: 'done', steps: 'failed', text })}>
+        View tasks
+      </LinkButton>
     </Callout>
   );
 }

@@ -1,3 +1,4 @@
+import { nameOfStep } from '../../../base/domain/failedSteps';
 import type { UsageReport } from '../../../base/domain/usage';
 import { attemptsOfRecord } from '../../../engine/tasks/lookup/attempts';
 import { isJoin, type SwarmChild, type SwarmTask } from '../../../operations/swarmTree/children';
@@ -56,10 +57,12 @@ function ofTask(
   const retryAt = record.state === 'retrying' ? record.retryAt : undefined;
   const waits = below.filter(({ join }) => !join).map((group) => waitFor(group, now));
   const count = attempts.length > 1 ? `${attempts.length} attempts` : undefined;
+  const [step] = (record.state === 'done' && record.failedSteps) || [];
+  const note = step ? `${nameOfStep(step)} failed` : count;
   return {
     spans: spansOf(attempts, { now, queuedAt, retryAt, waits }),
     retryAt,
-    note: record.state === 'dead_lettered' ? attempts.at(-1)?.error : count,
+    note: record.state === 'dead_lettered' ? attempts.at(-1)?.error : note,
     usage: record.usage,
   };
 }

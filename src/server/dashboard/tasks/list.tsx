@@ -38,6 +38,11 @@ const TABS = [
   'canceled',
 ] as const;
 
+const STEP_FILTERS = [
+  ['', 'All'],
+  ['failed', 'With failed steps'],
+] as const;
+
 /** Live updates are disabled when filtering more tasks than this, because each refresh would scan the whole list. */
 const MAX_LIVE_FILTERED = 2000;
 
@@ -102,7 +107,7 @@ export async function listScreen(
       mayReadInput,
     ),
   );
-  const isFiltered = (params.text ?? params.tenant ?? params.error) !== undefined;
+  const isFiltered = (params.text ?? params.tenant ?? params.error ?? params.steps) !== undefined;
   const orders =
     state === 'retrying'
       ? { asc: 'Due first', desc: 'Due last' }
@@ -117,6 +122,9 @@ export async function listScreen(
         clearHref={isFiltered && link('tasks', { state, queue: params.queue })}
       >
         <Hidden fields={{ state, error: params.error }} />
+        {state === 'done' && (
+          <Select label="Show" name="steps" value={params.steps} options={STEP_FILTERS} />
+        )}
         <Select label="Sort" name="order" value={params.order} options={Object.entries(orders)} />
       </FilterBar>
       {common && common.count > 1 && <SharedError common={common} params={params} />}

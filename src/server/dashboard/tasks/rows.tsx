@@ -3,6 +3,7 @@ import type { FC } from 'hono/jsx';
 import { duration, figure } from '../../../base/core/format';
 import { shorten } from '../../../base/core/text';
 import { currentTime } from '../../../base/core/time';
+import { nameOfStep } from '../../../base/domain/failedSteps';
 import { shortId } from '../../../base/domain/taskTitle';
 import type { RegisteredQueue } from '../../../engine/queues/queues';
 import type { TaskCount, TaskPage } from '../../../engine/tasks/lists/listTasks';
@@ -17,7 +18,7 @@ import { link } from '../ui/links';
 import { ExecutionLink } from '../ui/n8nLinks';
 import { PAGE_SIZE, Pager } from '../ui/pager';
 import { selectColumn, SelectionBar } from '../ui/selection';
-import { STATES } from '../ui/state';
+import { State, STATES } from '../ui/state';
 import { actionsColumn, type Column, Table } from '../ui/table';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
@@ -102,6 +103,23 @@ const lastError: Column<Row> = {
       <>
         {shorten(error.message, MAX_ERROR)}
         <small>{error.node}</small>
+      </>
+    ) : (
+      '–'
+    ),
+};
+const failedSteps: Column<Row> = {
+  title: 'Failed steps',
+  kind: 'long',
+  cell: ({ failedSteps: [first, ...others] = [] }) =>
+    first ? (
+      <>
+        <State
+          tone="warn"
+          icon="alert"
+          label={`${nameOfStep(first)}${others.length > 0 ? ` and ${others.length} more` : ''}`}
+        />
+        <small>{shorten(first.message, MAX_ERROR)}</small>
       </>
     ) : (
       '–'
@@ -222,6 +240,7 @@ export const TaskRows: FC<TaskRowsProps> = ({
                 '–'
               ),
           },
+          state === 'done' && rows.some((row) => row.failedSteps) && failedSteps,
           ...COLUMNS[state],
           { title: 'Cost', kind: 'number', cell: ({ usage }) => (usage ? formatCost(usage) : '–') },
           mayRetry &&

@@ -1,7 +1,8 @@
 import type { Child, FC } from 'hono/jsx';
 
-import { sentence } from '../../../base/core/format';
+import { counted, sentence } from '../../../base/core/format';
 import { currentTime } from '../../../base/core/time';
+import { describeStep } from '../../../base/domain/failedSteps';
 import { adviceFor, replayAdvice } from '../../../operations/monitoring/advice';
 import { retryObstacle, RETRY_VERDICTS } from '../../../engine/tasks/lifecycle/retryNow';
 import { formatProgress } from '../../../engine/tasks/records/taskProgress';
@@ -58,6 +59,9 @@ export function taskScreen(task: TaskDetails): Screen {
       <div class="card" id="problems">
         {report.state === 'retrying' && <Retrying {...task} />}
         {(deadLetter ?? state === 'dead_lettered') && <DeadLettered {...task} />}
+        {report.failed_steps?.map((step) => (
+          <Callout tone="warn" title={`${describeStep(step)}:`} detail={sentence(step.message)} />
+        ))}
         {swarm?.self?.group.states[swarm.self.index] === 'too_late' && (
           <Callout
             tone="warn"
@@ -143,7 +147,8 @@ function summaryOf({
       return (
         <>
           Succeeded{at}
-          {recorded && ` on attempt ${attempt}`}.
+          {recorded && ` on attempt ${attempt}`}
+          {report.failed_steps && `, with ${counted(report.failed_steps.length, 'failed step')}`}.
         </>
       );
     case 'dead_lettered':

@@ -21,6 +21,7 @@
 -- ARG.deletesResponses: delete the task's cached LLM responses when the outcome is recorded
 -- ARG.isFinal: the run may not replace this outcome with `complete`
 -- ARG.output: the output of a successful execution (`none` for no items; nil if not reported)
+-- ARG.failedSteps: the failed steps of a run that completes the task or succeeds (JSON; nil for none)
 -- Reply:
 --   1. `recorded`, `already`, `stale` (the run no longer owns the task), `other` (the key was reused) or
 --      `interrupted` (the run has reported a final outcome)
@@ -41,6 +42,12 @@ local state, group = task.state or '', task.group or ''
 if is_other_content(task, ARG.fingerprint) then return {'other', state} end
 if ARG.outcome == 'complete' and is_not_done(task, FINAL .. ARG.fence) then return {'interrupted', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == ARG.fence
+-- A task has the failed steps of the run that completed it. That run may add more: see `addFailedSteps.lua`.
+local function set_completing_run()
+  redis.call('HSET', KEY.task, 'completed_by', ARG.fence)
+  if ARG.failedSteps then redis.call('HSET', KEY.task, 'failed_steps', ARG.failedSteps)
+  elseif task.fence ~= ARG.fence then redis.call('HDEL', KEY.task, 'failed_steps') end
+end
 -- The execution has ended, so unblock its conversation. The trigger does this too, but may have crashed.
 if ARG.outcome == 'ended' and task.occupied and vacate(KEY.task, ARG.fence) then wake_waiters(KEY.task, task) end
 
@@ -62,6 +69,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
       is_taken = redis.call('HSETNX', KEY.task, 'result', ARG.laterResult) == 1
     elseif ARG.output and task.result_source == 'missing' then
       set_automatic_result(KEY.task, ARG.output)
+      set_completing_run()
       is_taken = true
     end
     return {is_taken and 'recorded' or 'already', state == 'done' and state or 'complete', state == 'done' and group or nil}
@@ -69,6 +77,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   redis.call('HDEL', KEY.task, 'output')
   if ARG.data ~= '' and ARG.outcome == 'complete' then redis.call('HSET', KEY.task, 'result', ARG.data) end
   if ARG.output then set_automatic_result(KEY.task, ARG.output) end
+  set_completing_run()
   if state == 'running' then
     redis.call('HSET', KEY.task, 'outcome', 'complete')
     redis.call('HDEL', KEY.task, 'outcome_data')
@@ -96,6 +105,7 @@ redis.call('HSET', KEY.task, 'outcome', ARG.outcome, 'outcome_data', ARG.data)
 -- Delete the cached LLM responses atomically with the outcome, or an immediate retry could still reuse them.
 if ARG.deletesResponses then delete_responses(KEY.task, task) end
 if ARG.output then redis.call('HSET', KEY.task, 'output', ARG.output) end
+if ARG.hasSucceeded and ARG.failedSteps then redis.call('HSET', KEY.task, 'failed_steps', ARG.failedSteps) end
 if ARG.outcome ~= 'ended' then
   mark_not_done(KEY.task, task, (ARG.isFinal and FINAL or '') .. ARG.fence)
   redis.call('HDEL', KEY.task, 'output')

@@ -75,7 +75,7 @@ end
 -- `crashes` is the count for the reply, which is '0' unless the previous lease has just expired.
 local function run_again(key, delivery, task, crashes)
   redis.call('HSET', key, 'last_started', now)
-  redis.call('HDEL', key, 'execution', 'start')
+  redis.call('HDEL', key, 'execution', 'start', 'failed_steps')
   local fence = take(key, delivery, task)
   if delivery.lines ~= '' then
     -- A running attempt blocks its conversation's next task. Release the previous attempt's block here, because its
