@@ -92,7 +92,7 @@ export {
   type UsageOptions,
   usageSchema,
 } from './base/domain/rateLimits';
-export { readRefusal, type Refusal } from './base/domain/refusal';
+export type { Refusal } from './base/domain/refusal';
 export type { ProviderLimits } from './base/domain/reportedLimits';
 export type { TaskOutput } from './base/domain/result';
 export {
@@ -142,6 +142,7 @@ export type {
 export { withCounts } from './base/domain/taskBody';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './base/domain/usage';
 export { classifyError } from './base/failures/classify';
+export { readRefusal } from './base/failures/rules';
 export { reviewSchema } from './base/jsonSchema/dataSchema';
 export { parseJson } from './base/messages/body';
 export {

@@ -70,7 +70,6 @@ export {
   type RateLimitState,
   usageSchema,
 } from './base/domain/rateLimits';
-export { readRefusal } from './base/domain/refusal';
 export type { ProviderLimits } from './base/domain/reportedLimits';
 export type { TaskOutput } from './base/domain/result';
 export {
@@ -97,6 +96,7 @@ export { withCounts } from './base/domain/taskBody';
 export { titleOf } from './base/domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
 export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './base/failures/classify';
+export { readRefusal } from './base/failures/rules';
 export {
   describeStart,
   type FailedNode,

@@ -1,4 +1,5 @@
-import { type Refusal, REFUSAL_RULES } from '../../src/base/domain/refusal';
+import type { Refusal } from '../../src/base/domain/refusal';
+import { REFUSAL_RULES } from '../../src/base/failures/rules';
 import { withGenerated } from './generatedPart';
 
 const TITLES: Readonly<Record<Refusal, string>> = {

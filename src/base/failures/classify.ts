@@ -1,6 +1,6 @@
 import { figure } from '../core/format';
 import type { RunError, RunResult } from '../domain/outcome';
-import { readRefusal } from '../domain/refusal';
+import { readRefusal } from './rules';
 
 /**
  * Tells the circuit breaker whether an execution could reach the servers it depends on. `other` means that the
