@@ -95,8 +95,16 @@ export {
 export { withCounts } from './base/domain/taskBody';
 export { titleOf } from './base/domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
-export { isServiceError, PAUSED_BY_A_PERSON, UNHANDLED_FAILURES } from './base/failures/classify';
-export { readRefusal } from './base/failures/rules';
+export { isServiceError, PAUSED_BY_A_PERSON } from './base/failures/classify';
+export {
+  type Answer,
+  findRule,
+  type Rule,
+  SERVER_REPLY,
+  UNHANDLED_FAILURES,
+} from './base/failures/rules';
+export { TaskData } from './base/failures/taskData';
+export { refusalIn } from './base/domain/refusal';
 export {
   describeStart,
   type FailedNode,
@@ -342,7 +350,7 @@ export { SavedTurns, type Turn } from './llm/responseCache/savedTurns';
 export { type CallNames, forgetAnswers } from './llm/responseCache/store';
 export type { PlainResponse, ResponseFacts } from './llm/responseCache/storedResponses';
 export { bookAbandonedRequests } from './llm/spending/inFlight';
-export { dayIn, isTimeZone, UTC } from './llm/spending/periods';
+export { dayIn, endOf as endOfPeriod, isTimeZone, UTC } from './llm/spending/periods';
 export { type Amounts, type PaidCall, withoutGrants } from './llm/spending/recordCosts';
 export { nameInSwarm, pathInSwarm, swarmOfExecution } from './llm/spending/swarmLedger';
 export { expectUnmetered, recordUnmetered } from './llm/spending/unmetered';

@@ -23,6 +23,7 @@ import { obeyStop } from '../lib/executions/stopWatch';
 import { saveTurnsOnce } from '../lib/executions/turnsOnce';
 import { readRedisSettings } from '../lib/forms/credentials';
 import { deliveryOf, liveTokenOf } from '../lib/executions/deliveryFinder';
+import { watchErrors } from '../lib/executions/errors/watch';
 import { onExecutionEnd } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
 import { checkExecutionStart } from '../lib/n8nInternals/checks';
@@ -67,6 +68,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   // run even if its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
+  watchErrors(context);
   if (storesOutputAsResult) requestOutput(context, failsOnLastErrors);
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.
   if (!canFollowExecution(context)) {

@@ -4,6 +4,7 @@ import type { FailedNode, PreviousRun } from '../../src/internal';
 import { liveTokensIn } from '../lib/executions/deliveryFinder';
 import { digestsIn } from '../lib/executions/runDigests';
 import {
+  isCode,
   kindOf,
   mentions,
   nodesAfter,
@@ -11,6 +12,7 @@ import {
   targetsOf,
   waitsForRequest,
 } from '../lib/executions/workflowGraph';
+import { isRunnerFailure } from '../lib/n8nInternals/access/n8nTexts';
 import {
   callerIn,
   type ExecutionRecord,
@@ -34,8 +36,9 @@ export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGra
     tasks: liveTokensIn(callerIn('', record).startItems()),
     ...digestsIn(flowIn(record)),
   };
+  const hasLostRunner = isRunnerFailure(record.resultData.error?.message);
   const failed = rewind(record, workflow.nodes);
-  if (!failed || onlyQuotesErrors(failed.node)) return identity;
+  if (!failed || (onlyQuotesErrors(failed.node) && !hasLostRunner)) return identity;
   const checkpoint = rewindToSource(
     failed,
     workflow.nodes,
@@ -58,12 +61,10 @@ export function rewindPreviousRun(record: ExecutionRecord, workflow: WorkflowGra
 
 const BRANCH_KINDS = ['if', 'switch', 'filter'];
 const LOCAL_KINDS = ['stopAndError', 'set', ...BRANCH_KINDS];
-const CODE_KINDS = ['code', 'function', 'functionItem', 'aiTransform'];
 
 /** Whether a node calls no service. Its error then comes from its input, and would recur with the restored input. */
 const onlyQuotesErrors = (node: INode): boolean =>
-  LOCAL_KINDS.includes(kindOf(node)) ||
-  (CODE_KINDS.includes(kindOf(node)) && !mentions(/await /)(node));
+  LOCAL_KINDS.includes(kindOf(node)) || (isCode(node) && !mentions(/await /)(node));
 
 const READS_ATTEMPT = /swarm\W{1,4}(?:last_)?attempt\b/;
 const READS_EXECUTION = /[$_]execution\b|resumeWebhookUrl/;

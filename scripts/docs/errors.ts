@@ -1,19 +1,29 @@
-import type { Refusal } from '../../src/base/domain/refusal';
-import { REFUSAL_RULES } from '../../src/base/failures/rules';
+import type { Condition } from '../../src/base/domain/refusal';
+import { type Rule, RULES } from '../../src/base/failures/rules';
 import { withGenerated } from './generatedPart';
 
-const TITLES: Readonly<Record<Refusal, string>> = {
+const TITLES: Readonly<Record<Condition, string>> = {
   rate_limited: 'Rate limited',
   overloaded: 'Overloaded',
   closed: 'Credits exhausted',
+  unauthorized: 'Login rejected',
+  unavailable: 'Unavailable',
+  transient: 'Temporary failure',
   too_large: 'Request too large',
+  final: 'Final',
+  ordinary: 'Any other error',
 };
 
-/** Renders docs/reference/behaviour/guarantees.md with its list of recognised provider errors. */
-export function renderGuarantees(): string {
-  const refusals = Object.entries(TITLES).map(([refusal, title]) => {
-    const rules = REFUSAL_RULES.filter((rule) => rule.refusal === refusal);
-    return `### ${title}\n\n${rules.map(({ example }) => `- ${example}`).join('\n')}`;
+function lineOf({ example, daily, source }: Rule): string {
+  const link = source.startsWith('https:') ? ` ([source](${source}))` : '';
+  return `- ${daily ? 'Daily quota: ' : ''}${example}${link}`;
+}
+
+/** Renders docs/reference/behaviour/errors.md with its list of recognised errors. */
+export function renderErrors(): string {
+  const sections = Object.entries(TITLES).map(([condition, title]) => {
+    const rules = RULES.filter((rule) => rule.condition === condition);
+    return `### ${title}\n\n${rules.map(lineOf).join('\n')}`;
   });
-  return withGenerated('reference/behaviour/guarantees.md', refusals.join('\n\n'));
+  return withGenerated('reference/behaviour/errors.md', sections.join('\n\n'));
 }

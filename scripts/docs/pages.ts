@@ -1,7 +1,7 @@
 import { renderBenchmarks } from './benchmarks';
 import { renderCli } from './cli';
 import { renderCredentials } from './credentials';
-import { renderGuarantees } from './errors';
+import { renderErrors } from './errors';
 import { renderLicences } from './licences';
 import { renderMetrics } from './monitoring/metrics';
 import { renderAlerts, renderDoctor } from './monitoring/problems';
@@ -21,7 +21,7 @@ export function renderPages(): Map<string, string> {
     ...renderNodePages(),
     ['reference/credentials.md', renderCredentials()],
     ['reference/cli.md', renderCli()],
-    ['reference/behaviour/guarantees.md', renderGuarantees()],
+    ['reference/behaviour/errors.md', renderErrors()],
     ['reference/operations/alerts.md', renderAlerts()],
     ['reference/operations/doctor.md', renderDoctor()],
     ['reference/operations/metrics.md', renderMetrics()],

@@ -7,9 +7,11 @@ import {
   reportExecutionEnd,
   reportExecutionEndWithRetry,
   type RunEnd,
+  type RunError,
   type WithRedis,
 } from '../../../src/internal';
 import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
+import { readRecordedError } from './errors/recorded';
 import { failedStepsOf, readUnobservedCalls, watchSteps } from './failedSteps';
 import { registerCaller } from './failExecution';
 import { keptOf, readRunError } from './runError';
@@ -73,10 +75,11 @@ export function endOf(run: IRun | undefined): RunEnd {
 function failureOf(record: IRun['data']): RunEnd {
   const { error, lastNodeExecuted: node } = record.resultData;
   // Some errors do not name their node, for example those of the Code node.
-  const end = endBy(error, [...errorsWith(record, error?.message), { node }]);
+  const parts = [error, ...errorsWith(record, error?.message), { node }];
+  const end = endWith(readRecordedError(record, parts));
   if (end.kind !== 'failed' || end.error.httpStatus || isServiceError(end.error)) return end;
   // Sentiment Analysis and Guardrails replace the error of their model with one that blames its response.
-  const cause = readRunError({ node }, [lastModelError(record)]);
+  const cause = readRecordedError(record, [{ node }, lastModelError(record)]);
   return isServiceError(cause) ? { kind: 'failed', error: cause } : end;
 }
 
@@ -94,12 +97,13 @@ const RETRYABLE: ReadonlyMap<string, string> = new Map([
   [CANCELLATION.byShutdown, 'HostShutdown'],
 ]);
 
+export const endBy = (error: unknown): RunEnd => endWith(readRunError(error));
+
 /**
- * Classifies an execution's error. Only a manual cancellation counts as `stopped`, which is final. A timeout or an n8n
+ * Returns the end of an execution with this error. Only a manual cancellation counts as `stopped`, which is final. A timeout or an n8n
  * shutdown is a retryable failure.
  */
-export function endBy(error: unknown, also: readonly unknown[] = []): RunEnd {
-  const read = readRunError(error, also);
+function endWith(read: RunError): RunEnd {
   if (read.name === CANCELLATION.byUser) return { kind: 'stopped', error: read };
   return { kind: 'failed', error: { ...read, name: RETRYABLE.get(read.name) ?? read.name } };
 }

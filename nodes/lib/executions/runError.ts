@@ -1,28 +1,51 @@
 import {
   currentTime,
+  dayIn,
+  endOfPeriod,
   type Fields,
+  fieldsIn,
+  findRule,
   firstIn,
-  jsonIn,
   mask,
+  MINUTE_MS,
   providerOfNode,
-  readRefusal,
+  refusalIn,
+  type Rule,
   type RunError,
+  SERVER_REPLY,
   stringIn,
+  TaskData,
   truncate,
   urlIn,
-  waitInFields,
-  waitInHeaders,
-  waitInText,
 } from '../../../src/internal';
-import { statusOfMessage } from '../n8nInternals/access/n8nTexts';
+import { factsOf } from './errors/facts';
+import { fieldsOf, layersOf } from './errors/layers';
 import { remedyFor } from './futileErrors';
 
 const MAX_MESSAGE = 2000;
 const MAX_STACK = 4000;
 const MAX_CODE = 100;
 
+/** All that decides how an error is retried. */
+export type Diagnosis = Omit<RunError, 'name' | 'message' | 'stack' | 'node' | 'execution'>;
+
+/** The property in which an error carries its `Diagnosis` from the node that threw it. n8n's copies of the error keep it. */
+export const DIAGNOSIS = 'agentSwarmDiagnosis';
+
+export interface ReadOptions {
+  /** Unix time in ms, used when Retry-After is a date. */
+  readonly now?: number;
+  /** Whether the error comes from an LLM request. By default this is inferred from the error's node type. */
+  readonly isModel?: boolean;
+  /** Whether the workflow's author wrote the message. All of it then counts, but only for the rules without `ofService`. */
+  readonly isAuthored?: boolean;
+  /** Returns the task's data, which does not count where the error quotes it. */
+  readonly data?: () => TaskData;
+}
+
 /**
- * Normalises an execution error to a `RunError`. Accepts every shape that n8n produces:
+ * Normalises an execution error to a `RunError`, and classifies it unless it has a `Diagnosis`. Accepts every shape that
+ * n8n produces:
  * - an Error or a copy of its fields, whose `httpCode` is a status string or a code such as ECONNRESET
  * - an error from axios or a provider's SDK
  * - a plain object, in queue mode
@@ -32,56 +55,83 @@ const MAX_CODE = 100;
  * contains the sent headers.
  *
  * @param also other objects that describe the same error, such as the error of the sub-node that caused it
- * @param now Unix time in ms, used when Retry-After is a date
- * @param isModel whether the error comes from an LLM request. By default this is inferred from the error's node type.
  */
 export function readRunError(
   error: unknown,
   also: readonly unknown[] = [],
-  now = currentTime(),
-  isModel?: boolean,
+  options: ReadOptions = {},
 ): RunError {
   const outer = [error, ...also].flatMap((each): Fields[] => {
     if (typeof each === 'string') return [{ message: each }];
     return typeof each === 'object' && each !== null ? [each as Fields] : [];
   });
   const layers = outer.flatMap(layersOf);
-  const texts = layers.flatMap((layer) => [
-    ...TEXT_FIELDS.flatMap((name) => stringIn(layer[name]) ?? []),
-    ...originalMessages(layer),
-  ]);
-  const httpStatus = readStatus(layers, texts);
-  const headers = layers.flatMap((layer) => headersOf(layer.headers) ?? []);
-  const retryAfterMs =
-    firstIn(headers, (each) =>
-      waitInHeaders(new Map([...each, [':status', String(httpStatus)]]), now),
-    ) ??
-    firstIn(layers, (layer) => waitInFields(layer, now)) ??
-    firstIn(texts, (text) => waitInText(text, now));
-  const codes = [...layers.flatMap(codesOf), ...texts.filter((text) => CODE_AS_TEXT.test(text))];
-  const response = {
-    status: httpStatus,
-    codes,
+  const name = firstIn(outer, (layer) => stringIn(layer.name)) ?? 'Error';
+  const stack = firstIn(outer, (layer) => stringIn(layer.stack));
+  const known = firstIn(outer, (layer) => layer[DIAGNOSIS]);
+  return {
+    name,
+    message: readMessage(layers),
+    stack: stack && cut(stack, MAX_STACK),
+    node: firstIn(outer, ({ node }) => stringIn(node) ?? stringIn(fieldsIn(node).name)),
+    ...((known as Diagnosis | undefined) ?? diagnose(name, layers, options)),
+  };
+}
+
+export function diagnosisOf(error: RunError): Diagnosis {
+  const { name: _name, message: _message, stack: _stack, node: _node, ...diagnosis } = error;
+  return diagnosis;
+}
+
+function diagnose(name: string, layers: readonly Fields[], options: ReadOptions): Diagnosis {
+  const { now = currentTime(), isAuthored = false } = options;
+  const data = isAuthored ? undefined : (options.data?.() ?? new TaskData());
+  const { status, codes, texts, retryAfterMs } = factsOf(layers, { now, data });
+  const nodes = layers.map(({ node }) => fieldsIn(node));
+  const rule = findRule({
+    status,
+    codes: [...codes, `name:${name}`],
     texts,
     hasWait: retryAfterMs !== undefined,
-    isModel: isModel ?? layers.some(({ node }) => callsModel(stringIn(fieldsOf(node)?.type))),
-  };
-  const message = readMessage(layers);
-  const stack = firstIn(outer, (layer) => stringIn(layer.stack));
+    isModel: options.isModel ?? nodes.some(({ type }) => callsModel(stringIn(type))),
+    isAuthored,
+  });
+  const condition = rule?.condition ?? 'ordinary';
+  const isOfServer = status !== undefined || codes.some((code) => SERVER_REPLY.test(code));
   return {
-    name: firstIn(outer, ({ name }) => stringIn(name)) ?? 'Error',
-    message,
-    httpStatus,
-    stack: stack && cut(stack, MAX_STACK),
-    node: firstIn(outer, ({ node }) =>
-      stringIn(typeof node === 'object' ? (node as Fields | null)?.name : node),
-    ),
+    httpStatus: status,
     host: readHost(layers, texts),
     code: readCode(layers),
-    refusal: readRefusal(response),
+    condition,
+    refusal: refusalIn(condition),
+    credential: condition === 'unauthorized' ? firstIn(nodes, credentialOf) : undefined,
     retryAfterMs,
-    remedy: httpStatus === undefined ? remedyFor(message) : undefined,
+    dailyQuota: rule?.daily && dailyQuotaOf(rule.daily, retryAfterMs, now),
+    remedy: isOfServer ? undefined : remedyFor(texts.join('\n')),
   };
+}
+
+/** A daily quota that has room again this soon is a rolling window, and works like any rate limit. */
+const SHORT_WAIT_MS = 10 * MINUTE_MS;
+
+function dailyQuotaOf(
+  { timeZone }: NonNullable<Rule['daily']>,
+  waitMs: number | undefined,
+  now: number,
+): RunError['dailyQuota'] {
+  // Gemini asks for a wait of seconds even if the quota renews only at midnight.
+  if (timeZone) return { resetsAt: endOfPeriod(dayIn(timeZone, now), timeZone) };
+  if (waitMs === undefined) return {};
+  return waitMs > SHORT_WAIT_MS ? { resetsAt: now + waitMs } : undefined;
+}
+
+/** Returns the name of the credential with which a node logs in. A node can keep others that it no longer uses. */
+function credentialOf({ credentials, parameters }: Fields): string | undefined {
+  const { authentication, nodeCredentialType, genericAuthType } = fieldsIn(parameters);
+  if (authentication === 'none') return undefined;
+  const all = fieldsIn(credentials);
+  const chosen = all[String(nodeCredentialType ?? genericAuthType)] ?? Object.values(all)[0];
+  return stringIn(fieldsIn(chosen).name);
 }
 
 /** Replaces an error's stack with the ID of the execution that has the full error. */
@@ -96,63 +146,6 @@ const cut = (text: string, max: number) => (text.length <= max ? text : truncate
 const callsModel = (type = ''): boolean =>
   /langchain\.(?:lm|embeddings)/i.test(type) || providerOfNode(type) !== undefined;
 
-/**
- * Matches a message that is really an error code, such as OpenRouter's `in_flight_budget_exhausted`. n8n keeps only the
- * text of an error response.
- */
-const CODE_AS_TEXT = /^[a-z]+(_[a-z]+)+$/i;
-
-const TEXT_FIELDS = ['message', 'description', 'error', 'detail'];
-
-/**
- * The fields in which errors and HTTP responses nest further details. Excludes `request`, `options` and `node`, which
- * contain API keys and node parameters.
- */
-const CAUSES = [
-  ...['cause', 'error', 'errorResponse', 'response', 'reason', 'details', 'errorDetails', 'errors'],
-  ...['body', 'data', 'metadata', '$metadata', 'violations', 'parameters'],
-];
-const MAX_LAYERS = 30;
-const MAX_BODY = 64 * 1024;
-
-/** Returns the error and its nested causes, outermost first. */
-function layersOf(error: Fields): Fields[] {
-  const layers = new Set([error]);
-  for (const layer of layers) {
-    if (layers.size >= MAX_LAYERS) break;
-    const bodies = originalMessages(layer).map(quotedBody);
-    const inner = [...CAUSES.map((name) => layer[name]), fieldsOf(layer.context)?.data, ...bodies];
-    for (const cause of inner.flat().map(fieldsOf)) {
-      if (cause) layers.add(cause);
-    }
-  }
-  return [...layers];
-}
-
-/**
- * Matches the string in which n8n's HTTP Request node keeps an error response: the status, a dash, and the JSON-encoded
- * body.
- */
-const QUOTED_BODY = /^\d{3} - (".*")$/s;
-
-function quotedBody(message: string): unknown {
-  const [, quoted] = QUOTED_BODY.exec(message) ?? [];
-  const body = quoted && jsonIn(quoted);
-  return typeof body === 'string' ? jsonIn(body) : undefined;
-}
-
-/** Returns `value` if it is an object, or parses it if it is a JSON response body. */
-function fieldsOf(value: unknown): Fields | undefined {
-  if (typeof value === 'object' && value !== null) return value as Fields;
-  const isBody = typeof value === 'string' && /^\s*\{/.test(value) && value.length <= MAX_BODY;
-  return isBody ? (jsonIn(value) as Fields | undefined) : undefined;
-}
-
-/** Returns the server's original error messages, which n8n moves to `messages` when it substitutes its own wording. */
-function originalMessages({ messages }: Fields): string[] {
-  return Array.isArray(messages) ? messages.flatMap((each) => stringIn(each) ?? []) : [];
-}
-
 function readMessage(layers: readonly Fields[]): string {
   const [message, ...others] = layers.flatMap((layer) => stringIn(layer.message) ?? []);
   if (message === undefined) return 'the execution failed';
@@ -163,34 +156,6 @@ function readMessage(layers: readonly Fields[]): string {
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;
   return cut(whole, MAX_MESSAGE);
-}
-
-const STATUS_FIELDS = [
-  ...['httpCode', 'status', 'statusCode', 'status_code', 'http_status', 'httpStatusCode', 'code'],
-  'error_code',
-];
-/** Matches the HTTP status in messages such as "Request failed with status code 429" or "HTTP 404". */
-const STATUS_IN_TEXT = /\b(?:status code|HTTP(?:\/[\d.]+)?)[ :]*([45]\d\d)\b/i;
-/**
- * Matches the leading HTTP status in a server message as n8n stores it, such as "429 Rate limit reached" or `500 -
- * "{...}"`.
- */
-const STATUS_FIRST = /^\s*([45]\d\d)\b/;
-
-function readStatus(layers: readonly Fields[], texts: readonly string[]): number | undefined {
-  return (
-    firstIn(layers, (layer) => firstIn(STATUS_FIELDS, (field) => toStatus(layer[field]))) ??
-    firstIn(layers.flatMap(originalMessages), (each) => toStatus(STATUS_FIRST.exec(each)?.[1])) ??
-    firstIn(texts, (each) => toStatus(STATUS_IN_TEXT.exec(each)?.[1])) ??
-    firstIn(texts, statusOfMessage)
-  );
-}
-
-function toStatus(value: unknown): number | undefined {
-  const status = typeof value === 'string' && value !== '' ? Number(value) : value;
-  return typeof status === 'number' && Number.isInteger(status) && status >= 300 && status < 600
-    ? status
-    : undefined;
 }
 
 /** Matches the host in Node's connection errors, such as "getaddrinfo ENOTFOUND gone.example". */
@@ -215,24 +180,4 @@ function readCode(layers: readonly Fields[]): string | undefined {
   return codes
     .find((code) => code !== undefined && Number.isNaN(Number(code)) && !GENERIC_CODE.test(code))
     ?.slice(0, MAX_CODE);
-}
-
-const CODE_FIELDS = [
-  ...['code', 'error_code', 'errorCode', 'error', 'type', 'status', 'reason', 'quotaId'],
-  ...['__type', 'name'],
-];
-
-/** Collects the error codes that a server may have put in its response body or headers. */
-function codesOf(layer: Fields): string[] {
-  const codes = CODE_FIELDS.flatMap((name) => stringIn(layer[name]) ?? []);
-  const amazon = headersOf(layer.headers)?.get('x-amzn-errortype');
-  return amazon === undefined ? codes : [...codes, amazon];
-}
-
-/** Converts fetch, axios or plain-object headers to a map with lower-case names. */
-function headersOf(headers: unknown): ReadonlyMap<string, string> | undefined {
-  if (typeof headers !== 'object' || headers === null) return undefined;
-  const entries: Iterable<[string, unknown]> =
-    headers instanceof Headers ? headers.entries() : Object.entries(headers);
-  return new Map([...entries].map(([name, value]) => [name.toLowerCase(), String(value).trim()]));
 }

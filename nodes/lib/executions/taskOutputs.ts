@@ -10,11 +10,12 @@ import {
   type TaskOutput,
 } from '../../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
+import { readRecordedError } from './errors/recorded';
 import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../n8nInternals/otherExecutions/executionRecord';
 import { type LastFailure, lastOutputs } from '../n8nInternals/runData/lastOutput';
 import { INVALID_RESULT, refusalsIn } from './refusedResults';
-import { keptOf, readRunError } from './runError';
+import { keptOf } from './runError';
 import { flowIn, setWarning } from '../n8nInternals/runData/nodeRuns';
 import { withCauses } from '../n8nInternals/runData/ownErrors';
 
@@ -84,7 +85,7 @@ function readOutputs(
 }
 
 const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunError =>
-  readRunError({ node }, withCauses(error, record));
+  readRecordedError(record, [{ node }, ...withCauses(error, record)]);
 
 function outputOf(
   items: readonly INodeExecutionData[] | undefined,

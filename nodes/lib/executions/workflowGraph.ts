@@ -12,6 +12,9 @@ const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
 export const kindOf = ({ type }: INode): string =>
   N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
 
+export const isCode = (node: INode): boolean =>
+  ['code', 'function', 'functionItem', 'aiTransform'].includes(kindOf(node));
+
 /** Returns a test of whether any parameter of a node, including its code and expressions, matches `pattern`. */
 export const mentions =
   (pattern: RegExp) =>

@@ -1,23 +1,30 @@
+import { callerNotes, notesIn } from '../executions/errors/notes';
+import type * as ErrorWatch from '../executions/errors/watch';
 import { followingPlanIn } from '../executions/meteringPlan';
 import { onExecutionStart } from '../n8nInternals/runningExecution/lifecycle';
 import type * as Adoption from './adoptExecution';
 import { callerMeters } from './callerMeters';
 
-// eslint-disable-next-line @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update
+/* eslint-disable @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update */
 const adoption = () => require('./adoptExecution') as typeof Adoption;
+const errorWatch = () => require('../executions/errors/watch') as typeof ErrorWatch;
+/* eslint-enable @typescript-eslint/no-require-imports */
 
 /**
- * Makes metering follow a task into its sub-workflows, and into its resumed and manually retried executions. Every n8n
- * process calls this at startup, so the engine is loaded only once an execution belongs to a task.
+ * Makes metering and the reading of errors follow a task into its sub-workflows, and into its resumed and manually
+ * retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution belongs
+ * to a task.
  */
 export function followTasks(): void {
   onExecutionStart(({ caller, flow, failedCall, beforeFirstNode }) => {
     const inherited = caller && callerMeters.get(caller);
     const plan = inherited?.plan ?? followingPlanIn(flow);
-    if (!plan) return;
-    if (failedCall) adoption().failWithCallee(failedCall);
-    beforeFirstNode(
-      async (context) => await adoption().adoptExecution(context, { plan, inherited }),
-    );
+    const notes = (caller && callerNotes.get(caller)) ?? notesIn(flow);
+    if (!plan && !notes) return;
+    if (plan && failedCall) adoption().failWithCallee(failedCall);
+    beforeFirstNode(async (context) => {
+      errorWatch().watchErrors(context, notes);
+      if (plan) await adoption().adoptExecution(context, { plan, inherited });
+    });
   });
 }

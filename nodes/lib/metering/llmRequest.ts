@@ -3,7 +3,6 @@ import type { INode, NodeOperationError } from 'n8n-workflow';
 import {
   BudgetRefusal,
   type CallUsage,
-  currentTime,
   type Ending,
   type FailedAttempt,
   MeteredRequest,
@@ -14,6 +13,7 @@ import {
   RateLimitRefusal,
   readProviderLimits,
   type ResponseFacts,
+  type TaskData,
 } from '../../../src/internal';
 import { readRunError } from '../executions/runError';
 import { nodeErrorOf } from '../forms/errors';
@@ -86,6 +86,8 @@ export interface Meter {
   endExecution(error: NodeOperationError): Promise<void>;
   /** Returns the fatal error if the execution has already been marked to fail. */
   fatalError(): Error | undefined;
+  /** Indexes the data that the provider may quote in an error. */
+  readTaskData(): TaskData;
 }
 
 export interface RequestDescription {
@@ -331,7 +333,8 @@ export class LlmRequest {
     const isRefusal = response !== undefined && response.status >= 400;
     const also = isRefusal ? [{ ...response, headers: Object.fromEntries(response.headers) }] : [];
     const limits = this.limitsIn(response);
-    return { error: readRunError(error, also, currentTime(), true), used, limits };
+    const data = () => this.meter.readTaskData();
+    return { error: readRunError(error, also, { isModel: true, data }), used, limits };
   }
 
   private limitsIn(response: ProviderResponse | undefined): ProviderLimits | undefined {

@@ -4,12 +4,15 @@ import {
   describeAssumedPrice,
   nameAtGateway,
   providerOfNode,
+  type TaskData,
   withRedisOf,
 } from '../../../src/internal';
 import { DeliveryFinder, isStartedByTask } from '../executions/deliveryFinder';
+import { taskDataIn } from '../executions/errors/recorded';
 import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';
 import { hintOnce } from '../forms/hints';
+import { recordOf } from '../n8nInternals/runData/nodeRuns';
 import { parentContext } from '../n8nInternals/runningExecution/subNode';
 import type { ExecutionView } from './executionView';
 import { countsOf, type RequestHints, type Tally } from './hints';
@@ -126,6 +129,10 @@ export class NodeMeter implements Meter {
 
   fatalError(): Error | undefined {
     return fatalErrorOf(this.source.context);
+  }
+
+  readTaskData(): TaskData {
+    return taskDataIn(recordOf(this.source.context));
   }
 }
 

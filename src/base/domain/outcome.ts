@@ -28,11 +28,11 @@ import { z } from 'zod/v4';
 import { fieldsIn } from '../core/fields';
 import { mask } from '../core/mask';
 import type { FailedStep } from './failedSteps';
-import { REFUSALS } from './refusal';
+import { CONDITIONS, REFUSALS } from './refusal';
 import type { TaskOutput } from './result';
 import { type Json, jsonIn } from '../core/json';
 
-/** The error of a run. Never contains prompts, credentials or parameters. */
+/** The error of a run. Never contains prompts, secrets or parameters. */
 const errorSchema = z.object({
   name: z.string(),
   message: z.string(),
@@ -45,8 +45,12 @@ const errorSchema = z.object({
   execution: z.string().optional(),
   /** Short machine-readable cause, such as `insufficient_quota` or `ETIMEDOUT`. */
   code: z.string().optional(),
-  /** Why the server rejected an otherwise valid request, such as a rate limit: see `REFUSALS`. */
+  /** See `CONDITIONS`. Absent in the engine's own errors, and in those that a release before 1.4.0 has read. */
+  condition: z.enum(CONDITIONS).optional().catch(undefined),
+  /** The condition, if it is one of `REFUSALS`. */
   refusal: z.enum(REFUSALS).optional(),
+  /** The name of the n8n credential whose login was rejected. */
+  credential: z.string().optional(),
   /** The retry delay that the server requested, in ms. */
   retryAfterMs: z.number().optional(),
   /**

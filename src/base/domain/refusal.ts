@@ -10,3 +10,28 @@
  */
 export const REFUSALS = ['rate_limited', 'overloaded', 'closed', 'too_large'] as const;
 export type Refusal = (typeof REFUSALS)[number];
+
+/**
+ * What a failure says about its cause. `failures/rules.ts` assigns one condition to each error. The conditions are the
+ * refusals, and these:
+ *
+ * | condition | meaning | effect on the task |
+ * |---|---|---|
+ * | unauthorized | a login was rejected, or a grant has expired | like `unavailable` |
+ * | unavailable | the server cannot be reached, or fails every request | retried at the failed node; counts toward an outage |
+ * | transient | the server is up, but this request met a lock, a conflict or a time limit | retried at the failed node |
+ * | final | the same input would fail again | dead-lettered |
+ * | ordinary | anything else | retried from the trigger, unless its HTTP status is non-retryable |
+ */
+export const CONDITIONS = [
+  ...REFUSALS,
+  'unauthorized',
+  'unavailable',
+  'transient',
+  'final',
+  'ordinary',
+] as const;
+export type Condition = (typeof CONDITIONS)[number];
+
+export const refusalIn = (condition: Condition): Refusal | undefined =>
+  REFUSALS.find((refusal) => refusal === condition);

@@ -1,6 +1,8 @@
 import { figure } from '../core/format';
 import type { RunError, RunResult } from '../domain/outcome';
-import { readRefusal } from './rules';
+import type { Condition } from '../domain/refusal';
+import { NON_RETRYABLE_STATUSES } from '../domain/settings';
+import { findRule } from './rules';
 
 /**
  * Tells the circuit breaker whether an execution could reach the servers it depends on. `other` means that the
@@ -9,39 +11,37 @@ import { readRefusal } from './rules';
 export type HealthSignal = 'available' | 'unavailable' | 'other';
 
 /**
- * Matches connection errors, which have no HTTP status. It covers both codes such as ECONNREFUSED and messages such as
- * "connection error". n8n and provider SDKs replace the codes with such messages, and in n8n's queue mode the trigger
- * receives only the message.
+ * Returns the condition that was found where the error was read. An error without one has only its message, status and
+ * code, and is classified like a message of the workflow's author.
  */
-const CONNECTION_FAILURE =
-  /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
-
-/** Matches the messages of database nodes and drivers for a server that is down, restarting or full. */
-const DATABASE_FAILURE =
-  /connection (refused|terminated|lost|is closed)|host not found|terminating connection|database system is (starting up|shutting down|in recovery)|too many (clients|connections)|server selection timed out/i;
-
-/**
- * Part of the error that ends an execution in which tasks of Run in Parallel failed. The error is recognised by this
- * text, because n8n passes only the message on to a calling workflow.
- */
-export const UNHANDLED_FAILURES = 'failed, and nothing is connected to the Failed output of';
-
-/**
- * Whether an execution failed only because some of its children did. They have had their own retries. The error quotes
- * one of theirs, so a status or a refusal in it says nothing about the parent.
- */
-const isOfChildren = ({ message }: RunError): boolean => message.includes(UNHANDLED_FAILURES);
+export function conditionOf(error: RunError): Condition {
+  if (error.condition) return error.condition;
+  const { httpStatus: status, name, code = '', message, refusal, retryAfterMs } = error;
+  const [codes, hasWait] = [[code, `name:${name}`], retryAfterMs !== undefined];
+  const rule = findRule({ status, codes, texts: [message], hasWait, isAuthored: true });
+  // The refusal in an error of Run in Parallel is that of a child, whose error it quotes.
+  return rule?.condition === 'final' ? 'final' : (refusal ?? rule?.condition ?? 'ordinary');
+}
 
 /**
  * Whether an error would affect any task, not just this one: the server is unreachable, returns 5xx, or rejects all
  * requests, for example because an API key has expired.
  */
 export function isServerUnavailable(error: RunError): boolean {
-  const { refusal, httpStatus, code, message } = error;
-  if (isOfChildren(error)) return false;
-  if (refusal === 'closed') return true;
-  if (httpStatus !== undefined) return httpStatus === 401 || httpStatus >= 500;
-  return CONNECTION_FAILURE.test(`${code} ${message}`) || DATABASE_FAILURE.test(message);
+  switch (conditionOf(error)) {
+    case 'unavailable':
+    case 'unauthorized':
+    case 'closed':
+      return true;
+    case 'rate_limited':
+    case 'overloaded':
+    case 'too_large':
+      return (error.httpStatus ?? 0) >= 500;
+    case 'transient':
+    case 'final':
+    case 'ordinary':
+      return false;
+  }
 }
 
 /** Part of the error of a request whose rate limit is paused. n8n passes only the message on from an agent. */
@@ -66,8 +66,7 @@ export function healthSignalOf(result: RunResult): HealthSignal {
 /** Returns whether a server was unavailable or busy. */
 export const isServiceError = (error: RunError): boolean =>
   isServerUnavailable(error) ||
-  error.httpStatus === 408 ||
-  classifyError(error, []) === 'rate_limited';
+  ['rate_limited', 'overloaded', 'transient'].includes(conditionOf(error));
 
 /**
  * What kept an attempt from finishing, if that was neither the task's data nor the workflow. The names are stored in the
@@ -77,7 +76,7 @@ export const isServiceError = (error: RunError): boolean =>
  * |---|---|
  * | unavailable | see `isServerUnavailable` |
  * | reported | the same, but the workflow handled the error and passed it to Task: Fail |
- * | busy | a server is throttling, or gave up on the request with HTTP 408 |
+ * | busy | a server is throttling, or the error is `transient` |
  * | held | this package postponed the task for a budget or an n8n slot |
  * | quota | like busy, and the task was held until a daily quota renews |
  */
@@ -107,47 +106,38 @@ export function obstacleOf(result: RunResult): Obstacle | undefined {
  */
 export type ErrorClass = 'non_retryable' | 'rate_limited' | 'closed' | 'retryable';
 
-/**
- * Names of validation errors, which recur with the same input. Output parser errors are excluded, because the model's
- * next response may be valid.
- */
-const INVALID = /^(ZodError|\$?ZodError|ValidationError|SchemaValidationError)$/;
-
 export function classifyError(
   error: RunError,
   nonRetryableStatuses: readonly number[],
 ): ErrorClass {
-  if (isOfChildren(error)) return 'non_retryable';
-  const { httpStatus, name } = error;
-  const refusal = error.refusal ?? refusalOf(error);
-  switch (refusal) {
+  const { httpStatus: status = 0 } = error;
+  const unless = (isFinal: boolean) => (isFinal ? 'non_retryable' : 'retryable');
+  switch (conditionOf(error)) {
     case 'rate_limited':
     case 'overloaded':
       return 'rate_limited';
     case 'closed':
       return 'closed';
     case 'too_large':
+    case 'final':
       return 'non_retryable';
-    case undefined: {
-      const isFinal =
-        httpStatus === undefined ? INVALID.test(name) : nonRetryableStatuses.includes(httpStatus);
-      return isFinal ? 'non_retryable' : 'retryable';
-    }
+    // Services reject a login with 400, 401, 403 or no status. The list's entry 401 stands for all of these.
+    case 'unauthorized':
+      return unless(nonRetryableStatuses.includes(401));
+    // A service's error code outweighs a status such as 400, but not a status that the user has added to the list.
+    case 'unavailable':
+    case 'transient':
+      return unless(nonRetryableStatuses.includes(status) && !LISTED_BY_DEFAULT.has(status));
+    case 'ordinary':
+      return unless(nonRetryableStatuses.includes(status));
   }
 }
 
-/** Whether an LLM response could have caused this error: no server was unavailable, and none refused a request. */
-export const mayRejectResponse = (error: RunError): boolean =>
-  !isServerUnavailable(error) && (error.refusal ?? refusalOf(error)) === undefined;
+const LISTED_BY_DEFAULT: ReadonlySet<number> = new Set(NON_RETRYABLE_STATUSES);
 
-/**
- * Checks whether an error means that the provider refused the request, for example because of a rate limit. This is
- * needed for errors that arrive unclassified, as they do when a workflow reports them.
- */
-function refusalOf({ httpStatus: status, code, message, retryAfterMs }: RunError) {
-  const codes = code === undefined ? [] : [code];
-  return readRefusal({ status, codes, texts: [message], hasWait: retryAfterMs !== undefined });
-}
+/** Whether an LLM response could have caused this error: no server was unavailable or busy, and none refused a request. */
+export const mayRejectResponse = (error: RunError): boolean =>
+  ['ordinary', 'final'].includes(conditionOf(error));
 
 /** The number of dead letters that share a cause. `cause` can be passed as a filter to select them. */
 export interface CauseCount {

@@ -1,9 +1,13 @@
-import type { Refusal } from '../domain/refusal';
+import { type Condition, type Refusal, refusalIn } from '../domain/refusal';
+import { SOURCE } from './sources';
 
-/** The parts of a server's error response that `REFUSAL_RULES` match against. */
+/** The facts of an error that `RULES` match against. They contain none of the task's own data. */
 export interface Answer {
   readonly status: number | undefined;
-  /** Machine-readable values in the response: error codes, types, reasons and quota IDs. */
+  /**
+   * Machine-readable values: error codes, types, reasons and quota IDs. A prefix names the protocol where a code would
+   * be ambiguous: `n8n:`, `meta:`, `name:` for the error's class, and those of `SERVER_REPLY`.
+   */
   readonly codes: readonly string[];
   readonly texts: readonly string[];
   /** Whether the server says how long to wait. */
@@ -13,10 +17,12 @@ export interface Answer {
    * account.
    */
   readonly isModel?: boolean;
+  /** Whether the workflow's author wrote the message, as in Code, Stop and Error or Task: Fail. */
+  readonly isAuthored?: boolean;
 }
 
-export interface RefusalRule {
-  readonly refusal: Refusal;
+export interface Rule {
+  readonly condition: Condition;
   /** The HTTP statuses that the rule applies to, all by default. An undefined entry matches errors without a status. */
   readonly statuses?: readonly (number | undefined)[];
   /** `code` is matched against the response's error codes. `text` is matched against its error messages. */
@@ -26,9 +32,48 @@ export interface RefusalRule {
   readonly hasWait?: true;
   /** If set, the rule applies only to responses from an LLM API. */
   readonly isModel?: true;
-  /** Examples of providers and responses that match the rule, for the documentation. */
+  /**
+   * If set, the rule does not apply to a message that the workflow's author wrote. Every new rule needs this, because
+   * workflows rely on how their own messages are classified.
+   */
+  readonly ofService?: true;
+  /** Set for a quota that renews once a day: at midnight in `timeZone`, if the service documents that. */
+  readonly daily?: { readonly timeZone?: string };
+  /** Examples of services and responses that match the rule, for the documentation. */
   readonly example: string;
+  readonly source: string;
 }
+
+/** Matches the code with which a mail, FTP or database server has answered. Such an error has no HTTP status. */
+export const SERVER_REPLY = /^(smtp|ftp|sqlstate|driver):/;
+
+const SERVER_ERRORS = Array.from({ length: 100 }, (_, at) => 500 + at);
+
+/**
+ * Matches connection errors, which have no HTTP status. It covers both codes such as ECONNREFUSED and messages such as
+ * "connection error". n8n and provider SDKs replace the codes with such messages, and an error output often has
+ * only the message.
+ */
+const CONNECTION_FAILURE =
+  /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
+
+/** Matches the messages of database nodes and drivers for a server that is down, restarting or full. */
+const DATABASE_FAILURE =
+  /connection (refused|terminated|lost|is closed)|host not found|terminating connection|database system is (starting up|shutting down|in recovery)|too many (clients|connections)|server selection timed out/i;
+
+/**
+ * Part of the error that ends an execution in which tasks of Run in Parallel failed. The error is recognised by this
+ * text, because n8n passes only the message on to a calling workflow.
+ */
+export const UNHANDLED_FAILURES = 'failed, and nothing is connected to the Failed output of';
+
+/* With On Error set to continue, the nodes of databases and mail servers output a message without its code. */
+const LOGIN_FAILURE =
+  /^(password authentication failed|no pg_hba\.conf entry|Login failed for user|(bad auth : )?Authentication failed\.?$|WRONGPASS |NOAUTH |Login incorrect|OAuth credentials not connected|Unable to sign without access token)|All configured authentication methods failed/i;
+const DATABASE_CONFLICT =
+  /^(deadlock detected|could not (serialize access|obtain lock)|canceling statement due to (statement|lock) timeout|Transaction .{0,30} was deadlocked|WriteConflict|SQLITE_BUSY)/i;
+const NO_ANSWER =
+  /^((stream has been )?aborted$|Greeting never received|Connection (timeout|closed unexpectedly)|Unexpected socket close|remaining connection slots are reserved|max client connections reached|timeout exceeded when trying to connect|cannot execute .{1,30} in a read-only transaction)/i;
 
 /** Words for an account's funds. Token budgets, such as "thinking budget", are excluded. */
 const MONEY =
@@ -49,144 +94,571 @@ const BUSY =
   /overloaded|(high|heavy) (demand|load|traffic)|(at|over|out of|no|insufficient) capacity|capacity (is |has been )?(exceeded|reached)|maximum pending requests|server busy|model .{0,80}is (currently |still )?loading/i;
 
 /**
- * Rules for classifying error responses. The first match wins. Codes are checked before messages, because ordinary rate
- * limit messages also mention quotas and billing.
+ * The rules that classify errors. The first match wins. Codes are checked before messages, because ordinary rate limit
+ * messages also mention quotas and billing.
  *
  * Errors can come from any node, and a banking API, for example, mentions the balances and limits of its own customers.
  * Message rules therefore require a known provider's status and wording. Responses from an LLM API can only refer to
  * the caller's account, so they are matched more loosely.
- *
- * Collected in December 2026 from provider and gateway documentation and from captured responses.
  */
-export const REFUSAL_RULES: readonly RefusalRule[] = [
+export const RULES: readonly Rule[] = [
+  // This package's own errors come first, because they quote the errors of tasks and providers.
   {
-    refusal: 'closed',
-    text: /rate limit ".{0,512}" is (closed until a call succeeds|paused by a person)/i,
-    example: 'Rate-Limited Chat Model, while its rate limit is blocked or paused',
+    condition: 'final',
+    text: new RegExp(UNHANDLED_FAILURES),
+    example: 'Run in Parallel, if tasks failed and its Failed output is not connected',
+    source: SOURCE.own,
   },
   {
-    refusal: 'closed',
+    condition: 'closed',
+    text: /rate limit ".{0,512}" is (closed until a call succeeds|paused by a person)/i,
+    example: 'Rate-Limited Chat Model, while its rate limit is blocked or paused',
+    source: SOURCE.own,
+  },
+
+  // The cause that a node declares.
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^n8n:quota-exhausted$/,
+    daily: {},
+    example: 'A node that declares `quota-exhausted`',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^n8n:rate-limited$/,
+    example: 'A node that declares `rate-limited`',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^n8n:credential-invalid$/,
+    example: 'An expired OAuth grant, or a node that declares `credential-invalid`',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^n8n:temporarily-unavailable$/,
+    example: 'A node that declares `temporarily-unavailable`',
+    source: SOURCE.n8n,
+  },
+
+  // Servers that do not speak HTTP.
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^smtp:5\.4\.5$/,
+    daily: {},
+    example: 'Gmail over SMTP 550 5.4.5',
+    source: SOURCE.gmailSmtp,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^(smtp:454|Throttling|LimitExceededException)$/,
+    text: /daily message quota/i,
+    daily: {},
+    example: 'Amazon SES "Daily message quota exceeded"',
+    source: SOURCE.ses,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^smtp:4\d\d$/,
+    text: /throttl|rate (limit|exceeded)|too many (messages|e?mails)/i,
+    example:
+      'SMTP 4xx for the sending rate, such as Amazon SES 454 "Maximum sending rate exceeded"',
+    source: SOURCE.ses,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^smtp:(421|454)$/,
+    example: 'SMTP 421 and 454',
+    source: SOURCE.smtp,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^smtp:4\d\d$/,
+    example: 'Any other SMTP 4xx',
+    source: SOURCE.smtp,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^smtp:53[045]$/,
+    example: 'SMTP 530, 534 and 535',
+    source: SOURCE.smtpAuth,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^ftp:421$/,
+    example: 'FTP 421',
+    source: SOURCE.ftp,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^ftp:4\d\d$/,
+    example: 'Any other FTP 4xx',
+    source: SOURCE.ftp,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^ftp:530$/,
+    example: 'FTP 530',
+    source: SOURCE.ftp,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^sqlstate:(0800|53|57P0|25006)/,
+    example: 'PostgreSQL that is out of connections, memory or disk space, restarting or read-only',
+    source: SOURCE.postgres,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^sqlstate:(40001|40P01|55P03|57014)$/,
+    example: 'A deadlock, serialization failure, lock timeout or statement timeout in PostgreSQL',
+    source: SOURCE.postgres,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^sqlstate:28/,
+    example: 'A login that PostgreSQL rejects',
+    source: SOURCE.postgres,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^driver:ER_(CON_COUNT_ERROR|TOO_MANY_USER_CONNECTIONS|USER_LIMIT_REACHED|SERVER_SHUTDOWN|OPTION_PREVENTS_STATEMENT)$/,
+    example: 'MySQL that is out of connections, shutting down or read-only',
+    source: SOURCE.mysql,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^driver:ER_(LOCK_DEADLOCK|LOCK_WAIT_TIMEOUT|QUERY_TIMEOUT)$/,
+    example: 'A deadlock, lock timeout or query timeout in MySQL',
+    source: SOURCE.mysql,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^driver:ER_(ACCESS_DENIED_ERROR|DBACCESS_DENIED_ERROR|MUST_CHANGE_PASSWORD_LOGIN)$/,
+    example: 'A login that MySQL rejects',
+    source: SOURCE.mysql,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^driver:SQLITE_(BUSY|LOCKED)/,
+    example: 'A locked SQLite database, as in a Data Table',
+    source: SOURCE.sqlite,
+  },
+  {
+    condition: 'ordinary',
+    ofService: true,
+    code: SERVER_REPLY,
+    example: 'Any other reply of a mail, FTP or database server, whatever its text',
+    source: SOURCE.own,
+  },
+
+  // Refusals over HTTP.
+  {
+    condition: 'closed',
     code: /insufficient_(quota|credits?)|^exceeded_current_quota|^credit_balance|^(enforced|contract|organization|project)_(spend|usage)_limit|^billing_(error|hard_limit|disabled)|^Arrearage$|^AccountOverdue/i,
     example:
       'OpenAI `insufficient_quota`, Anthropic `enforced_spend_limit_reached`, Alibaba `Arrearage`',
+    source: SOURCE.openai,
   },
   {
-    refusal: 'too_large',
+    condition: 'too_large',
     code: /request_too_large|context_length_exceeded|weight_exceeds_budget/i,
     example: 'Anthropic `request_too_large`, OpenRouter `weight_exceeds_budget`',
+    source: SOURCE.anthropic,
   },
   {
-    refusal: 'too_large',
+    condition: 'too_large',
     text: /request (is )?too large/i,
     example: 'OpenAI and Groq "Request too large ... Limit 30000, Requested 61337"',
+    source: SOURCE.openai,
   },
   {
-    refusal: 'overloaded',
+    condition: 'overloaded',
     code: /overloaded|ModelNotReady|^capacity_exceeded$/i,
     example:
       'Anthropic `overloaded_error`, AWS Bedrock `ModelNotReadyException`, Groq 498 `capacity_exceeded`',
+    source: SOURCE.anthropic,
   },
   {
-    refusal: 'rate_limited',
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^dailyLimitExceeded$|^youtube\.quota$|PerDayPer/,
+    daily: { timeZone: 'America/Los_Angeles' },
+    example: "Google `dailyLimitExceeded`, YouTube's quota, and Gemini's requests per day",
+    source: SOURCE.gemini,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    statuses: [403, 429],
+    text: /quota exceeded for quota metric .{0,200} per day/i,
+    daily: { timeZone: 'America/Los_Angeles' },
+    example: 'Google "Quota exceeded for quota metric ... per day"',
+    source: SOURCE.googleQuota,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    statuses: [429],
+    code: /^DAILY$|^daily_quota_exceeded$/,
+    daily: {},
+    example: 'HubSpot `DAILY`, Resend `daily_quota_exceeded`',
+    source: SOURCE.hubspot,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^REQUEST_LIMIT_EXCEEDED$/,
+    text: /TotalRequests/,
+    daily: {},
+    example: 'Salesforce "TotalRequests Limit exceeded"',
+    source: SOURCE.salesforce,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    statuses: [429],
+    text: /(requests|tokens|models)[ -]per[ -]day|\(Mail sending\)/i,
+    daily: {},
+    example: 'HTTP 429 for requests or tokens per day, and Gmail\'s "(Mail sending)"',
+    source: SOURCE.gmail,
+  },
+  {
+    condition: 'rate_limited',
     statuses: [402, 403, 429],
     hasWait: true,
     example: 'GitHub 403 with Retry-After, OpenRouter 402 with Retry-After',
+    source: SOURCE.github,
   },
   {
-    refusal: 'rate_limited',
+    condition: 'rate_limited',
     code: /in_flight_budget/i,
     example: 'OpenRouter `in_flight_budget_exhausted`',
+    source: SOURCE.openrouter,
   },
   {
-    refusal: 'closed',
+    condition: 'closed',
     statuses: [402, 403, 429],
     text: /^(?!.*\b(card|customer|wallet)\b).*(\bcredits (are|have been) (depleted|exhausted|used up)|\b(requires more|out of|insufficient|add( more)?|purchase|monthly included) credits|please add funds|^credit limit exceeded|^(402 )?insufficient balance$|key limit exceeded)/i,
     example:
       'Gemini "Your prepayment credits are depleted", OpenRouter "This request requires more credits" and "Key limit exceeded", DeepSeek "Insufficient Balance"',
+    source: SOURCE.openrouter,
   },
   {
-    refusal: 'closed',
+    condition: 'closed',
     statuses: [402],
     isModel: true,
     example: 'HTTP 402 from an LLM API',
+    source: SOURCE.deepseek,
   },
   {
-    refusal: 'rate_limited',
+    condition: 'rate_limited',
     code: /rate_?limit|request_?limit|throttl|TooManyRequests|RESOURCE_EXHAUSTED|^(Service)?QuotaExceeded|dailyLimit|Per(Second|Minute|Hour|Day)|slow_down|ramp_limit/i,
     example:
       'OpenAI `rate_limit_exceeded`, Gemini `RESOURCE_EXHAUSTED`, AWS `ThrottlingException` and `ServiceQuotaExceededException`',
+    source: SOURCE.aws,
   },
   {
-    refusal: 'rate_limited',
+    condition: 'rate_limited',
     statuses: [400],
     text: /exceeds the service quota/i,
     example: 'AWS 400 "exceeds the service quota"',
+    source: SOURCE.bedrock,
   },
   {
-    refusal: 'closed',
+    condition: 'rate_limited',
+    ofService: true,
+    code: /^meta:(4|17|32|613|800\d\d|130429|131048|131056)$/,
+    example:
+      'WhatsApp and Meta codes 4, 17, 32, 613, 80007, 130429, 131048 and 131056, with any status',
+    source: SOURCE.whatsapp,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    statuses: [undefined, 403],
+    text: /quota exceeded .{0,200} per (\d+ )?(second|minute|hour)/i,
+    example: 'Google 403 "Quota exceeded ... per minute"',
+    source: SOURCE.gmail,
+  },
+  {
+    condition: 'closed',
     statuses: [400, 403],
     text: /your credit balance is too low|your specified (\w+ )?API usage limits|used all available credits/i,
     example:
       'Anthropic 400 "Your credit balance is too low", xAI 403 "used all available credits or reached its monthly spending limit"',
+    source: SOURCE.anthropic,
   },
   {
-    refusal: 'closed',
+    condition: 'closed',
     statuses: [400, 401, 403, 412, 422, 429],
     isModel: true,
     text: NO_MONEY,
     example:
       'LiteLLM 422 "Budget has been exceeded", SiliconFlow 403 "account balance is insufficient", Fireworks 412 "reaching the monthly spending limit"',
+    source: SOURCE.litellm,
   },
   {
-    refusal: 'closed',
+    condition: 'closed',
     statuses: [429],
     text: /credit balance|insufficient (balance|credits|quota)|(no|all available|out of) credits|exceeded your current quota|spend(ing)? limit/i,
     example:
       'OpenAI "You exceeded your current quota", Z.ai "Insufficient balance or no resource package"',
+    source: SOURCE.openai,
   },
-  { refusal: 'rate_limited', statuses: [429], example: 'HTTP 429 from any service' },
-  { refusal: 'overloaded', statuses: [529], example: 'HTTP 529' },
   {
-    refusal: 'overloaded',
+    condition: 'rate_limited',
+    statuses: [429],
+    example: 'HTTP 429 from any service',
+    source: SOURCE.http429,
+  },
+  { condition: 'overloaded', statuses: [529], example: 'HTTP 529', source: SOURCE.anthropic },
+  {
+    condition: 'overloaded',
     statuses: [503],
     hasWait: true,
     example: 'HTTP 503 with Retry-After',
+    source: SOURCE.http,
   },
   {
-    refusal: 'overloaded',
+    condition: 'overloaded',
     statuses: [500, 502, 503, 504],
     text: BUSY,
     example: 'Gemini "The model is overloaded", Ollama "maximum pending requests exceeded"',
+    source: SOURCE.geminiErrors,
   },
   {
-    refusal: 'overloaded',
+    condition: 'overloaded',
     isModel: true,
     text: BUSY,
     example: 'the same messages from an LLM API, with any status',
+    source: SOURCE.geminiErrors,
   },
   {
-    refusal: 'overloaded',
+    condition: 'overloaded',
     statuses: [503],
     isModel: true,
     example: 'HTTP 503 in a model or LLM provider node, but not in HTTP Request',
+    source: SOURCE.geminiErrors,
   },
   {
-    refusal: 'rate_limited',
+    condition: 'rate_limited',
     statuses: [undefined, 403, 503],
     text: /(rate|request) limit (is |was )?(reached|exceeded)|exceeded .{0,20}(rate|request) limit|too many requests/i,
     example: 'n8n "OpenAI: Rate limit reached" on an error output',
+    source: SOURCE.n8n,
+  },
+
+  // Rejected logins.
+  {
+    condition: 'unauthorized',
+    statuses: [401],
+    example: 'HTTP 401',
+    source: SOURCE.http,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^(invalid_(grant|client)|unauthorized_client)$/,
+    example: 'OAuth `invalid_grant` and `invalid_client`',
+    source: SOURCE.oauth,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^(invalid_auth|not_authed|token_(expired|revoked)|account_inactive)$/,
+    example: 'Slack `invalid_auth` and `token_revoked`',
+    source: SOURCE.slack,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^API_KEY_(INVALID|EXPIRED)$/,
+    example: 'Google 400 `API_KEY_INVALID`',
+    source: SOURCE.googleErrors,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^(InvalidClientTokenId|InvalidAccessKeyId|UnrecognizedClientException|ExpiredTokenException)/,
+    example: 'An access key that AWS does not know, or an expired session',
+    source: SOURCE.aws,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    code: /^meta:190$/,
+    example: 'WhatsApp and Meta code 190',
+    source: SOURCE.whatsapp,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
+    statuses: [undefined],
+    text: LOGIN_FAILURE,
+    example:
+      'The message of a database or SSH server that rejects a login, or an OAuth credential that was never connected',
+    source: SOURCE.drivers,
+  },
+
+  // Faults that pass.
+  {
+    condition: 'transient',
+    statuses: [408],
+    example: 'HTTP 408',
+    source: SOURCE.http,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^conflict_error$/,
+    example: 'Notion 409 `conflict_error`',
+    source: SOURCE.notion,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    statuses: [409],
+    code: /^ABORTED$/,
+    example: 'Google 409 `ABORTED`',
+    source: SOURCE.googleErrors,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    code: /^UNABLE_TO_LOCK_ROW$/,
+    example: 'Salesforce `UNABLE_TO_LOCK_ROW`',
+    source: SOURCE.salesforce,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    statuses: [423],
+    example: 'HTTP 423 for a locked file, as in SharePoint and OneDrive',
+    source: SOURCE.webdav,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    statuses: [undefined],
+    text: DATABASE_CONFLICT,
+    example: 'The message of a database about a deadlock, a lock or a timeout',
+    source: SOURCE.drivers,
+  },
+  {
+    condition: 'transient',
+    ofService: true,
+    statuses: [undefined],
+    text: /^Node execution failed$/,
+    example: 'A Code node whose task runner has disconnected',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'unavailable',
+    statuses: SERVER_ERRORS,
+    example: 'HTTP 5xx',
+    source: SOURCE.http,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    code: /^meta:(2|131016|131057|133004)$/,
+    example: 'WhatsApp and Meta codes 2, 131016, 131057 and 133004',
+    source: SOURCE.whatsapp,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    statuses: [undefined],
+    code: /^(service_unavailable|internal_error|fatal_error|request_timeout)$/,
+    example: 'Slack `service_unavailable` and `internal_error`',
+    source: SOURCE.slack,
+  },
+  {
+    condition: 'unavailable',
+    statuses: [undefined],
+    code: CONNECTION_FAILURE,
+    example: 'A failed connection, such as `ECONNREFUSED` or `ETIMEDOUT`',
+    source: SOURCE.node,
+  },
+  {
+    condition: 'unavailable',
+    statuses: [undefined],
+    text: CONNECTION_FAILURE,
+    example: 'The message of a failed connection, such as "socket hang up"',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'unavailable',
+    statuses: [undefined],
+    text: DATABASE_FAILURE,
+    example: 'The message of a database that is down, restarting or full',
+    source: SOURCE.drivers,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    statuses: [undefined],
+    code: /^(CERT_HAS_EXPIRED|ECONNECTION|ESOCKET|PROTOCOL_CONNECTION_LOST|Mongo(Network|ServerSelection)Error)$/,
+    example: 'An expired certificate, or a connection that a driver has lost',
+    source: SOURCE.drivers,
+  },
+  {
+    condition: 'unavailable',
+    ofService: true,
+    statuses: [undefined],
+    text: NO_ANSWER,
+    example:
+      'A response that was cut off, or a mail server or connection pool that does not answer',
+    source: SOURCE.drivers,
+  },
+
+  // Output parser errors are not among these, because the model's next response may be valid.
+  {
+    condition: 'final',
+    statuses: [undefined],
+    code: /^name:(\$?ZodError|(Schema)?ValidationError)$/,
+    example: '`ValidationError`, `SchemaValidationError` or `ZodError` without a status',
+    source: SOURCE.own,
   },
 ];
 
-/** Classifies an error response. Returns undefined for an ordinary error that matches no rule. */
+/** Returns the rule that classifies an error, or undefined for an ordinary error that matches no rule. */
+export const findRule = (answer: Answer): Rule | undefined =>
+  RULES.find((rule) => fits(rule, answer));
+
+/** Returns why a server has refused a request, or undefined if the response is no refusal. */
 export function readRefusal(answer: Answer): Refusal | undefined {
-  return REFUSAL_RULES.find((rule) => fits(rule, answer))?.refusal;
+  return refusalIn(findRule(answer)?.condition ?? 'ordinary');
 }
 
-function fits(rule: RefusalRule, { status, codes, texts, hasWait, isModel }: Answer): boolean {
+function fits(rule: Rule, answer: Answer): boolean {
   const { statuses, code, text } = rule;
+  const { status, codes, texts, hasWait, isModel, isAuthored } = answer;
   if (statuses && !statuses.includes(status)) return false;
   if ((rule.hasWait && !hasWait) || (rule.isModel && !isModel)) return false;
+  if (rule.ofService && isAuthored) return false;
   if (code && !codes.some((each) => code.test(each))) return false;
   return !text || [...texts, ...(isModel ? codes : [])].some((each) => text.test(each));
 }

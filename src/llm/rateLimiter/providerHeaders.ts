@@ -205,8 +205,8 @@ const SENTENCE = new RegExp(
   `\\b(?:again|retry|wait|resets?)(?: in| after| for)?\\s+((?:${DURATION.source}[\\s,]*(?:and\\s+)?)+)`,
   'i',
 );
-/** Matches a bare number of seconds, as in "Too Many Requests: retry after 35". */
-const SECONDS = /\b(?:again|retry) (?:in|after) (\d+)\b/i;
+/** Matches a bare number of seconds, as in "Too Many Requests: retry after 35", but not the start of a date or time. */
+const SECONDS = /\b(?:again|retry) (?:in|after) (\d+)\b(?![-/:]\d)/i;
 /**
  * Matches dates in messages such as "regain access on 2026-01-01 at 00:00 UTC" and "resets at 2026-01-01T00:00:00Z".
  */

@@ -15,6 +15,7 @@ import type {
   ModelRequest,
   OwnPrices,
 } from '../../../src';
+import { TaskData } from '../../../src/base/failures/taskData';
 import type { MeterOptions } from '../../../src/engine/metering/meteredRequest';
 import { RequestCosts, type RequestCostsOptions } from '../../../src/engine/metering/requestCosts';
 
@@ -116,6 +117,7 @@ export function newCallback(
     },
     endExecution,
     fatalError: () => undefined,
+    readTaskData: () => new TaskData(),
   };
   const { provider } = traced;
   const endpoint = { provider, address: undefined, isIdentified: true, rateLimitOf: () => 'b' };

@@ -1,12 +1,15 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import type { RunError } from '../../../../src/internal';
+import { readRecordedError } from '../../../lib/executions/errors/recorded';
 import { readRunError } from '../../../lib/executions/runError';
 import { field } from '../../../lib/forms/fields';
 import { toMs } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { recordOf } from '../../../lib/n8nInternals/runData/nodeRuns';
 import { outcomeOperation } from './outcomeOperation';
 
+const AUTHORED = { isAuthored: true };
 const NO_ERROR = { name: 'Fail', message: 'Task: Fail was called for an item without an error' };
 
 /** Fails the current attempt, as if the execution had failed with the input item's error. */
@@ -44,8 +47,13 @@ export const failOperation = outcomeOperation({
       // Prefer `item.error`, which has the most detail. Some nodes report errors only in the item's JSON.
       const errors = [item?.error, item?.json.error, item?.json.details];
       const hasError = message !== undefined || item?.error || item?.json.error;
-      const error = readRunError({ message, httpCode: httpStatus }, hasError ? errors : [NO_ERROR]);
       const retryAfterMs = toMs(options.retryAfterSeconds, 1000);
+      const written = { message, httpCode: httpStatus, retryAfterMs };
+      // An error that a node has output keeps its diagnosis, unless the author describes it anew.
+      const error =
+        hasError && Object.values(written).every((value) => value === undefined)
+          ? readRecordedError(recordOf(context), errors, AUTHORED)
+          : readRunError(written, hasError ? errors : [NO_ERROR], AUTHORED);
       return {
         kind: 'fail',
         error: {

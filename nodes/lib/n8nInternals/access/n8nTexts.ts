@@ -65,6 +65,10 @@ export const N8N_TEXTS = {
   noSession: ofAiNodes('No session ID found'),
   noPrompt: ofAiNodes('Expected to find the prompt in an input field called'),
 
+  // The errors of a Code node whose task runner has failed, whatever its code.
+  noRunner: { from: ['n8n'], wordings: ['Task request timed out'] },
+  runnerLost: { from: ['n8n'], wordings: ['Node execution failed'] },
+
   canceledByUser: ofWorkflow(CANCELLATION.byUser),
   canceledByTimeout: ofWorkflow(CANCELLATION.byTimeout),
   canceledByShutdown: ofWorkflow(CANCELLATION.byShutdown),
@@ -88,7 +92,7 @@ export const N8N_TEXTS = {
   503: ofWorkflow('Service unavailable - try again later'),
   504: ofWorkflow('Gateway timed out - perhaps try again later?'),
 
-  // These fit the patterns for any server's errors in `src/base` and `runError.ts`, as the test also checks.
+  // These fit the patterns for any server's errors in `src/base/failures` and `executions/errors`, as the test also checks.
   offline: ofWorkflow('perhaps it is offline'),
   serverOffline: ofWorkflow('perhaps the server is offline'),
   timedOut: ofWorkflow('The connection timed out'),
@@ -108,6 +112,9 @@ export const wordingsOf = (id: keyof typeof N8N_TEXTS): readonly string[] => N8N
 /** Also true for a kind of cancellation that a later n8n adds. */
 export const isCancellation = (error: unknown): boolean =>
   (error as Partial<Error> | undefined)?.name?.endsWith('ExecutionCancelledError') ?? false;
+
+export const isRunnerFailure = (message = ''): boolean =>
+  [...wordingsOf('noRunner'), ...wordingsOf('runnerLost')].includes(message);
 
 /** Returns the HTTP status for which n8n has substituted this message. Items on an error output have nothing else. */
 export function statusOfMessage(message: string): number | undefined {

@@ -2,6 +2,7 @@ import {
   type IConnections,
   type IExecuteFunctions,
   type INode,
+  type INodeExecutionData,
   type IRunExecutionData,
   type ITaskData,
   type ITaskMetadata,
@@ -74,6 +75,15 @@ export const errorsWith = (
   Object.values(resultData.runData)
     .flat()
     .flatMap((run) => (run?.error && run.error.message === message ? run.error : []));
+
+/** Returns the items that nodes and sub-nodes have received or output: those of the first node, then the newest first. */
+export function itemsIn({ resultData }: IRunExecutionData): INodeExecutionData[] {
+  const [first, ...others] = Object.values(resultData.runData).flat();
+  return [first, ...others.reverse()]
+    .flatMap((run) => [run?.data, run?.inputOverride])
+    .flatMap((data) => Object.values(data ?? {}).flat(2))
+    .flatMap((item) => item ?? []);
+}
 
 /** Returns the error of a chat model request of the failed node, unless a retry or a fallback followed that request. */
 export function lastModelError({ resultData }: IRunExecutionData): unknown {

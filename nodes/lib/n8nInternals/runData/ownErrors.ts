@@ -26,6 +26,8 @@ export const itemsOf = ({ task }: NodeRun): INodeExecutionData[] =>
 
 const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
 export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
+/** Whether the node's errors can look like data: see `ReturnedErrors`. */
+const hidesErrors = (type: string): boolean => isCall(type) || type.endsWith('.dataTable');
 
 export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
   nodes.flatMap(({ name, type, disabled, continueOnFail, onError }) => {
@@ -35,13 +37,22 @@ export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
       : [];
   });
 
-/** n8n takes an item for an error if it has `error` and no other fields than these. Database nodes add the last two. */
-const ERROR_FIELDS = ['error', 'message', 'details', 'description', 'item'];
+/**
+ * n8n takes an item for an error if it has `error` and no other fields than these. Database nodes and
+ * Salesforce add the second line.
+ */
+const ERROR_FIELDS = [
+  ...['error', 'message', 'details'],
+  ...['description', 'item', 'httpCode', 'errorCode', 'fields'],
+];
 
 export const isErrorItem = (json: Fields): boolean =>
   Boolean(json.error) && Object.keys(json).every((name) => ERROR_FIELDS.includes(name));
 
-/** The errors that sub-workflows have returned as items. Maps an item's `json` to the objects that describe its error. */
+/**
+ * The errors that sub-workflows have returned as items, and those after which a Data Table node has output its input.
+ * Maps an item's `json` to the objects that describe its error.
+ */
 export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
 
 const RETURNED = 'agentSwarmReturnedErrors';
@@ -68,15 +79,29 @@ export function errorIn(
   const { json } = item;
   // If the node threw, n8n has passed its input on.
   if (task.error) return [task.error];
-  if (isCall(node.type) && returned.has(json)) return returned.get(json);
+  if (hidesErrors(node.type) && returned.has(json)) return returned.get(json);
   if (isAgent(node.type) && wordingsOf('agentStopped').includes(json.output as string))
     return [json.output];
   if (node.onError === 'stopWorkflow' || !json.error) return undefined;
   const isError =
     isErrorItem(json) ||
     (node.onError === 'continueErrorOutput' && task.data?.main?.at(-1)?.includes(item));
-  return isError ? [item.error, json.error, json.details, { message: json.message }] : undefined;
+  return isError ? partsOfError(item) : undefined;
 }
+
+/** Returns the objects that describe the error in an item. */
+export const partsOfError = ({ error, json }: INodeExecutionData): unknown[] => [
+  error,
+  json.error,
+  json.details,
+  { message: json.message },
+];
+
+/** Returns the message of the error in an item, if it has one. */
+export const messageIn = (item: INodeExecutionData): string | undefined =>
+  (item.error ?? item.json?.error)
+    ? firstIn(partsOfError(item), (part) => stringIn(part) ?? stringIn(fieldsIn(part).message))
+    : undefined;
 
 /** Adds what the sub-nodes' runs say about an error. An agent's error item has nothing but the message. */
 export const withCauses = (error: readonly unknown[], record: IRunExecutionData): unknown[] => [

@@ -1,10 +1,7 @@
 import { DAY_MS } from '../../../../src/base/core/time';
 import type { RunError, RunResult } from '../../../../src/base/domain/outcome';
-import {
-  type Obstacle,
-  obstacleOf,
-  UNHANDLED_FAILURES,
-} from '../../../../src/base/failures/classify';
+import { type Obstacle, obstacleOf } from '../../../../src/base/failures/classify';
+import { UNHANDLED_FAILURES } from '../../../../src/base/failures/rules';
 import {
   chooseStartingPoint,
   type EarlierAttempt,

@@ -1,10 +1,7 @@
 import fc from 'fast-check';
 
-import {
-  classifyError,
-  healthSignalOf,
-  UNHANDLED_FAILURES,
-} from '../../../../../src/base/failures/classify';
+import { classifyError, healthSignalOf } from '../../../../../src/base/failures/classify';
+import { UNHANDLED_FAILURES } from '../../../../../src/base/failures/rules';
 import {
   decideNextState,
   type RetryContext,

@@ -1,11 +1,22 @@
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+
+import fc from 'fast-check';
 import { NodeApiError, type INode } from 'n8n-workflow';
 
 import { readRunError } from '../../../../../nodes/lib/executions/runError';
+import { HOUR_MS } from '../../../../../src/base/core/time';
+import type { RunError } from '../../../../../src/base/domain/outcome';
+import { NON_RETRYABLE_STATUSES } from '../../../../../src/base/domain/settings';
+import * as failures from '../../../../../src/base/failures/classify';
+import { TaskData } from '../../../../../src/base/failures/taskData';
+import { misleadingText } from '../../../../support/data/misleadingTexts';
+import { unpackRelease } from '../../../../support/releases/release';
 import { expectLinearTime } from '../../../../support/time/linearTime';
 import { answerOf, REFUSALS } from '../../../../support/llm/refusals';
 
 const NOW = Date.parse('2026-01-01T00:00:00Z');
-const read = (error: unknown, ...also: unknown[]) => readRunError(error, also, NOW);
+const read = (error: unknown, ...also: unknown[]) => readRunError(error, also, { now: NOW });
 
 /** Builds an error in the shape that the OpenAI SDK throws. */
 const sdkError = (status: number, code: string, message: string, headers = new Headers()) =>
@@ -67,6 +78,7 @@ test.each<[ms: number | undefined, error: unknown]>([
   [3_723_500, { messages: ['Please retry in 1h2m3.5s'] }],
   [120_000, 'Try again in 2 minutes, please'],
   [undefined, 'Please try again in a moment'],
+  [3_600_000, 'User-rate limit exceeded.  Retry after 2026-01-01T01:00:00.000Z'],
 ])('a retry delay of %p ms is read from the error %j', (ms, error) => {
   expect(read(error).retryAfterMs).toBe(ms);
 });
@@ -111,6 +123,7 @@ test('a stored error includes no node parameters, request headers or bodies', ()
     name: 'NodeApiError',
     message: expect.any(String),
     code: 'rate_limit_exceeded',
+    condition: 'rate_limited',
     httpStatus: 429,
     node: 'HTTP Request',
     refusal: 'rate_limited',
@@ -165,5 +178,103 @@ test.each<[string, number, (length: number) => object]>([
   expectLinearTime(length, (size) => {
     const error = errorOf(size);
     return () => read(error);
+  });
+});
+
+test.each<[failure: object, read: object]>([
+  [
+    { cause: 'rate-limited', retryAfterMs: 9000 },
+    { condition: 'rate_limited', retryAfterMs: 9000 },
+  ],
+  [
+    { cause: 'quota-exhausted', resetsAtEpochMs: NOW + 2 * HOUR_MS },
+    { condition: 'rate_limited', dailyQuota: { resetsAt: NOW + 2 * HOUR_MS } },
+  ],
+  [{ cause: 'quota-exhausted' }, { dailyQuota: { resetsAt: undefined }, retryAfterMs: undefined }],
+  [{ cause: 'temporarily-unavailable' }, { condition: 'unavailable' }],
+  [{ cause: 'credential-invalid' }, { condition: 'unauthorized' }],
+  [{ cause: 'configuration-invalid' }, { condition: 'ordinary', httpStatus: 400 }],
+])('the failure %j that a node declares outweighs its status', (failure, expected) => {
+  const { dailyQuota, ...error } = read({ message: 'x', httpCode: '400', failure });
+  expect({ ...error, dailyQuota: dailyQuota && { resetsAt: dailyQuota.resetsAt } }).toMatchObject(
+    expected,
+  );
+});
+
+test.each<[string, object, object | undefined]>([
+  [
+    "Gemini's renews at midnight in California, whatever wait it asks for",
+    {
+      details: [
+        { violations: [{ quotaId: 'GenerateRequestsPerDayPerProjectPerModel' }] },
+        { retryDelay: '30s' },
+      ],
+    },
+    { resetsAt: Date.parse('2026-01-01T08:00:00Z') },
+  ],
+  [
+    'one with a long wait renews then',
+    { message: 'Limit on tokens per day (TPD). Please try again in 2h' },
+    { resetsAt: NOW + 2 * HOUR_MS },
+  ],
+  [
+    'one with a short wait is a plain rate limit',
+    { message: 'Limit on tokens per day (TPD). Please try again in 20s' },
+    undefined,
+  ],
+])('among daily quotas, %s', (_title, body, dailyQuota) => {
+  expect(read({ status: 429, error: body })).toMatchObject({ refusal: 'rate_limited', dailyQuota });
+});
+
+test('the `code` of an exception is no HTTP status', () => {
+  const error = read(Object.assign(new Error('No such file or directory'), { code: 550 }));
+  expect(error).toMatchObject({ httpStatus: undefined, condition: 'ordinary' });
+});
+
+test.each<[parameters: object, credential: string | undefined]>([
+  [{}, 'Old'],
+  [{ authentication: 'genericCredentialType', genericAuthType: 'httpHeaderAuth' }, 'Key'],
+  [{ authentication: 'none' }, undefined],
+])('HTTP 401 in a node with the parameters %j names the credential %s', (parameters, name) => {
+  const credentials = { httpBasicAuth: { name: 'Old' }, httpHeaderAuth: { name: 'Key' } };
+  expect(read({ httpCode: '401', node: { parameters, credentials } }).credential).toBe(name);
+  expect(read({ httpCode: '500', node: { parameters, credentials } }).credential).toBeUndefined();
+});
+
+test("a response that echoes the task's record does not take its fields for codes", () => {
+  const record = { code: 'rate_limit_exceeded', retry_after: 3600 };
+  const cause = { status: 403, error: { message: 'Not allowed', data: record } };
+  expect(readRunError({ cause }, [], { data: () => new TaskData([record]) })).toMatchObject({
+    condition: 'ordinary',
+    retryAfterMs: undefined,
+  });
+});
+
+describe("a message of the workflow's author", () => {
+  let released: { readRunError: typeof readRunError } & typeof failures;
+  beforeAll(async () => {
+    const dist = join(await unpackRelease('1.3.0'), 'dist');
+    const load = createRequire(join(dist, 'index.js'));
+    released = { ...load('./nodes/executions/runError'), ...load('./src/domain/failures') };
+  });
+
+  function outcomeOf(rules: typeof failures, error: RunError) {
+    const errorClass = rules.classifyError(error, NON_RETRYABLE_STATUSES);
+    const obstacle = rules.obstacleOf({ kind: 'ended', end: { kind: 'failed', error } });
+    return [errorClass, errorClass === 'retryable' && obstacle, error.httpStatus];
+  }
+
+  test('is classified as in release 1.3.0', () => {
+    const status = fc.constantFrom(undefined, '400', '401', '403', '408', '423', '429', '503');
+    fc.assert(
+      fc.property(misleadingText, status, (message, httpCode) => {
+        const [before, now] = [
+          released.readRunError({ message, httpCode }),
+          readRunError({ message, httpCode }, [], { isAuthored: true }),
+        ];
+        expect(outcomeOf(failures, now)).toEqual(outcomeOf(released, before));
+      }),
+      { numRuns: 3000 },
+    );
   });
 });

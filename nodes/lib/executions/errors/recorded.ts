@@ -1,0 +1,50 @@
+import {
+  fieldsIn,
+  firstIn,
+  perObject,
+  type RunError,
+  stringIn,
+  TaskData,
+} from '../../../../src/internal';
+import type { ExecutionRecord } from '../../n8nInternals/otherExecutions/executionRecord';
+import { flowIn, itemsIn } from '../../n8nInternals/runData/nodeRuns';
+import { messageIn } from '../../n8nInternals/runData/ownErrors';
+import { DIAGNOSIS, type ReadOptions, readRunError } from '../runError';
+import { findNote, notesIn } from './notes';
+
+/* Reads an error after n8n has recorded it, with the help of the execution's record. */
+
+/**
+ * Indexes the data that an execution has worked with. Earlier errors are left out, because a service that fails again
+ * repeats their words.
+ *
+ * @param first what the failed node has sent
+ */
+export function taskDataIn(record: ExecutionRecord | undefined, first: unknown = []): TaskData {
+  const notes = (record && notesIn(flowIn(record))) ?? [];
+  const items = record ? itemsIn(record).filter((item) => !findNote(notes, messageIn(item))) : [];
+  return new TaskData([first, ...items.map(({ json }) => json)]);
+}
+
+const finalDataIn = perObject((record: ExecutionRecord) => taskDataIn(record));
+
+/**
+ * Like `readRunError`, but with the diagnosis that was noted where the error happened. If there is none, the error is
+ * classified by what n8n has left of it.
+ *
+ * @param options how to classify it then
+ */
+export function readRecordedError(
+  record: ExecutionRecord | undefined,
+  [error, ...also]: readonly unknown[],
+  options: ReadOptions = { data: record && (() => finalDataIn(record)) },
+): RunError {
+  const notes = (record && notesIn(flowIn(record))) ?? [];
+  const texts = [error, ...also].flatMap((each) => {
+    const { message, messages } = fieldsIn(each);
+    return [stringIn(each) ?? message, messages].flat();
+  });
+  const note = firstIn(texts, (text) => findNote(notes, text));
+  const read = readRunError(error, [...also, { [DIAGNOSIS]: note?.diagnosis }], options);
+  return note?.message.startsWith(read.message) ? { ...read, message: note.message } : read;
+}

@@ -1,0 +1,171 @@
+import type { IExecuteFunctions, INode, INodeExecutionData, INodeType } from 'n8n-workflow';
+
+import { fieldsIn, perObject, type RunError, type TaskData } from '../../../../src/internal';
+import { isRunnerFailure } from '../../n8nInternals/access/n8nTexts';
+import { withExecute } from '../../n8nInternals/access/withExecute';
+import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecord';
+import { errorsWith, recordOf } from '../../n8nInternals/runData/nodeRuns';
+import {
+  isCall,
+  isErrorItem,
+  messageIn,
+  partsOfError,
+  returnedErrorsIn,
+  storeReturnedErrors,
+} from '../../n8nInternals/runData/ownErrors';
+import { executionKey } from '../../n8nInternals/runningExecution/execution';
+import { FailedCalls } from '../../n8nInternals/runningExecution/failedCalls';
+import { replaceNodeTypes } from '../../n8nInternals/runningExecution/nodeTypes';
+import { DIAGNOSIS, diagnosisOf, readRunError } from '../runError';
+import { isCode, kindOf } from '../workflowGraph';
+import {
+  addNote,
+  callerNotes,
+  ERROR_NOTES,
+  type ErrorNote,
+  findNote,
+  MAX_NOTES,
+  notesIn,
+} from './notes';
+import { taskDataIn } from './recorded';
+
+/*
+ * Classifies an error in the node in which it happens. n8n records only a copy of an error, without its `cause`: the
+ * response's headers and body, or the driver's code. A node that continues after an error keeps even less.
+ */
+
+const watched = new WeakSet<object>();
+
+/**
+ * Watches the nodes that this execution runs from now on. Call it before other code wraps the node types, so that it
+ * sees the nodes' own errors.
+ *
+ * @param inherited the notes of the execution that has called this sub-workflow
+ */
+export function watchErrors(context: IExecuteFunctions, inherited?: ErrorNote[]): void {
+  const [key, flow] = [executionKey(context), flowContextOf(context)];
+  if (!key || !flow || watched.has(key)) return;
+  watched.add(key);
+  const notes = (flow[ERROR_NOTES] = inherited ?? notesIn(flow) ?? []);
+  callerNotes.set(context.getExecutionContext?.() ?? {}, notes);
+  replaceNodeTypes(context, watching);
+}
+
+const watching = perObject((type: INodeType) =>
+  withExecute(type, async (context, run) => {
+    const calls = new FailedCalls(context);
+    const output = await run().catch((error: unknown) => {
+      harmlessly(() => new NodeErrors(context, calls).noteThrown(error));
+      throw error;
+    });
+    if (Array.isArray(output) && context.continueOnFail()) {
+      harmlessly(() => new NodeErrors(context, calls).noteOutput(output.flat()));
+    }
+    return output;
+  }),
+);
+
+/** An error that cannot be read here is still classified by n8n's copy, so the node's result must stay as it is. */
+function harmlessly(read: () => void): void {
+  try {
+    read();
+  } catch {
+    // See above.
+  }
+}
+
+/** The errors of one node run. */
+class NodeErrors {
+  private readonly notes: ErrorNote[];
+  private data: TaskData | undefined;
+
+  constructor(
+    private readonly context: IExecuteFunctions,
+    private readonly calls: FailedCalls,
+  ) {
+    this.notes = notesIn(flowContextOf(context)) ?? [];
+  }
+
+  noteThrown(error: unknown): void {
+    const { message, description, context } = fieldsIn(error);
+    if (typeof message !== 'string') return;
+    const node = this.context.getNode();
+    // n8n rebuilds the error of a sub-workflow from its message.
+    const ofCallee = isCall(node.type)
+      ? (findNote(this.notes, message) ?? findNote(this.notes, description))
+      : undefined;
+    const note = ofCallee ?? this.read(node, message, [error], fieldsIn(context).itemIndex);
+    addNote(this.notes, { ...note, text: message });
+    Object.assign(error as object, { [DIAGNOSIS]: note.diagnosis });
+  }
+
+  noteOutput(items: readonly INodeExecutionData[]): void {
+    const failed = items
+      .filter((item) => item?.error ?? isErrorItem(item?.json ?? {}))
+      .slice(0, MAX_NOTES);
+    if (failed.length === 0) return this.noteConcealed(items);
+    const node = this.context.getNode();
+    const read = new Map<string, ErrorNote>();
+    for (const item of failed) {
+      const text = messageIn(item);
+      const [pair] = [item.pairedItem].flat();
+      const index = typeof pair === 'number' ? pair : pair?.item;
+      // Without facts of its own, a known message is that of an earlier node or a sub-workflow.
+      const isNews = item.error ?? this.calls.failureOf(index) ?? !findNote(this.notes, text);
+      // Different errors can have the same message. A needless retry is better than a needless dead letter.
+      const isSettled = (read.get(text ?? '')?.diagnosis.condition ?? 'ordinary') !== 'ordinary';
+      if (text === undefined || !isNews || isSettled) continue;
+      read.set(text, this.read(node, text, partsOfError(item), index));
+    }
+    for (const note of read.values()) addNote(this.notes, note);
+  }
+
+  /** When a Data Table node continues after a failed query, it outputs its input instead of an error. */
+  private noteConcealed(items: readonly INodeExecutionData[]): void {
+    const { error } = this.calls.failureOf() ?? {};
+    const [flow, node] = [flowContextOf(this.context), error ? this.context.getNode() : undefined];
+    if (!flow || !node || kindOf(node) !== 'dataTable') return;
+    const inputs = new Set(this.context.getInputData().flatMap((item) => [item, item.json]));
+    const { message, diagnosis } = this.read(node, '', [error]);
+    const errors = returnedErrorsIn(flow);
+    for (const item of items.filter(({ json }) => inputs.has(json))) {
+      // The earlier node's item has the same object, and is no error.
+      item.json = { ...item.json };
+      errors.set(item.json, [{ message, [DIAGNOSIS]: diagnosis }]);
+    }
+    storeReturnedErrors(flow, errors);
+  }
+
+  private read(node: INode, text: string, parts: readonly unknown[], index?: unknown): ErrorNote {
+    const record = recordOf(this.context);
+    const call = this.calls.failureOf(index);
+    const isAuthored = isOfAuthor(node, text, parts[0], call?.error);
+    // The errors of sub-nodes, such as a chat model, have no diagnosis. Those of earlier nodes do.
+    const inner = record ? errorsWith(record, text).filter((one) => !fieldsIn(one)[DIAGNOSIS]) : [];
+    const error: RunError = readRunError(
+      parts[0],
+      [...parts.slice(1), isAuthored ? undefined : call?.error, ...inner, { node }],
+      {
+        isAuthored,
+        data: () => (this.data ??= taskDataIn(record, [node.parameters, call?.sent])),
+      },
+    );
+    return { text, message: error.message, diagnosis: diagnosisOf(error) };
+  }
+}
+
+/** Matches the errors of JavaScript and Python themselves, which quote the values that they have failed on. */
+const OF_LANGUAGE = /^(Syntax|Type|Range|Reference|URI|Key|JSONDecode)Error\b/;
+
+/**
+ * Whether the workflow's author has written this message.
+ *
+ * @param request the error of the node's failed request, which code may just have let through
+ */
+function isOfAuthor(node: INode, text: string, error: unknown, request: unknown): boolean {
+  if (kindOf(node) === 'stopAndError') return true;
+  const { message } = fieldsIn(request);
+  const isOfRequest = typeof message === 'string' && text.startsWith(message);
+  const isOfLanguage = OF_LANGUAGE.test(String(fieldsIn(error).description));
+  return isCode(node) && !isOfRequest && !isOfLanguage && !isRunnerFailure(text);
+}

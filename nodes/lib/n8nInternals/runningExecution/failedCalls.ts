@@ -1,0 +1,67 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { fieldsIn } from '../../../../src/internal';
+import { wrapMethod } from '../access/wrapMethod';
+import { interceptRequests } from './requestHelpers';
+
+export interface FailedCall {
+  /** What the call has thrown, or a response that reports an error despite its status. */
+  readonly error: unknown;
+  /** The data of the request. */
+  readonly sent?: unknown;
+}
+
+/** Remembers which of a running node's requests and Data Table queries have failed. It changes none of them. */
+export class FailedCalls {
+  /** The outcome of the last call for each input item. A node that calls again has handled the earlier failure. */
+  private readonly byItem = new Map<unknown, FailedCall | undefined>();
+  private last: FailedCall | undefined;
+
+  constructor(context: IExecuteFunctions) {
+    const isWrapped = interceptRequests(context, async (call) => {
+      const { body, qs, form } = call.options;
+      const note = (error: unknown) => {
+        this.last = error ? { error, sent: [body, qs, form] } : undefined;
+        this.byItem.set(call.itemIndex, this.last);
+      };
+      try {
+        const response = await call.send();
+        note(errorInResponse(response));
+        return response;
+      } catch (error) {
+        note(error);
+        throw error;
+      }
+    });
+    if (!isWrapped) return;
+    wrapMethod(context.helpers, 'getDataTableProxy', async (_given, original) =>
+      this.watchQueries((await original()) as object),
+    );
+  }
+
+  /** Returns the failure of the last call for an input item. If that item is unknown, of the node's last call. */
+  failureOf(item?: unknown): FailedCall | undefined {
+    return item !== undefined && this.byItem.has(item) ? this.byItem.get(item) : this.last;
+  }
+
+  private watchQueries(table: object): object {
+    for (const name of Object.keys(table)) {
+      wrapMethod(table, name, async (_given, original) => {
+        try {
+          return await original();
+        } catch (error) {
+          this.last = { error };
+          throw error;
+        }
+      });
+    }
+    return table;
+  }
+}
+
+/** Slack and GraphQL servers report errors with HTTP 200. */
+function errorInResponse(response: unknown): object | undefined {
+  const { ok, error, errors } = fieldsIn(response);
+  const hasFailed = ok === false || (Array.isArray(errors) && errors.length > 0);
+  return hasFailed ? { body: { error, errors } } : undefined;
+}
