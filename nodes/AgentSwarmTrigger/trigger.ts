@@ -138,9 +138,9 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
       if (why === 'unknown')
         warn(`tasks are waiting because rate limit "${rateLimit}" does not exist`);
     },
-    outage_began: ({ error }) =>
+    outage_began: ({ error, credential }) =>
       logger.warn(
-        `Agent Swarm: executions of queue "${queue}" keep failing: ${error}. The circuit breaker is open, so one task runs at a time until one succeeds.`,
+        `Agent Swarm: executions of queue "${queue}" keep failing: ${error}. The circuit breaker is open, so one task runs at a time until one succeeds.${credential ? ` Reconnect or correct the credential "${credential}".` : ''}`,
       ),
     futile_error: ({ node, remedy }) => warnOnce(describeFutile(node, remedy)),
     budget_hold: ({ text }) => logger.warn(`Agent Swarm: ${text}`),

@@ -47,7 +47,11 @@ export interface ConsumerEvents {
   prefetch_changed: { readonly prefetch: number };
   backlog_spilled: { readonly group: string; readonly lane: string };
   lanes_exhausted: { readonly reason: LaneShortage };
-  outage_began: { readonly since: string; readonly error: string };
+  outage_began: {
+    readonly since: string;
+    readonly error: string;
+    readonly credential?: string | undefined;
+  };
   outage_ended: { readonly since: string };
   /** A task has failed with an error that only a change to its workflow can fix. */
   futile_error: { readonly node: string; readonly remedy: string };

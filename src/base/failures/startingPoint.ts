@@ -22,7 +22,7 @@ const REASONS = {
   reported: 'the workflow handled the error itself',
   other_error:
     "the previous attempt did not end with a service error, so an earlier node's output may be the cause",
-  unauthorized: 'HTTP 401 occurred again, and an earlier node may have to fetch a new token',
+  unauthorized: 'a login was rejected again, and an earlier node may have to fetch a new token',
   expired: 'the previous attempt is more than a day old',
   no_record:
     'n8n has no record of the previous execution. Check that the workflow saves its executions',
@@ -52,12 +52,16 @@ export type StartingPoint =
       readonly execution: string;
     };
 
+/** Whether a rejected login came from an n8n credential, or from a parameter that an earlier node may have filled. */
+export type RejectedLogin = 'credential' | 'parameter';
+
 /** How an earlier attempt ended, according to the task's history. */
 export interface EarlierAttempt {
   readonly ageMs: number;
   readonly hasCrashed: boolean;
   readonly obstacle?: Obstacle | undefined;
   readonly status?: number | undefined;
+  readonly login?: RejectedLogin | undefined;
   readonly execution?: string | undefined;
 }
 
@@ -99,7 +103,7 @@ export function chooseStartingPoint(
   if (last.hasCrashed) return atTrigger('crash');
   if (!obstacle) return atTrigger('other_error');
   if (obstacle === 'reported') return atTrigger(obstacle);
-  if (isUnauthorized(last) && earlier.filter(isUnauthorized).length > 1)
+  if (mayNeedToken(last) && earlier.filter(mayNeedToken).length > 1)
     return atTrigger('unauthorized');
   // The wait for a daily quota often takes a little more than a day, and the backlog adds to that.
   if (last.ageMs > (obstacle === 'quota' ? MAX_QUOTA_WAIT_MS : DAY_MS)) return atTrigger('expired');
@@ -116,7 +120,14 @@ export function chooseStartingPoint(
 
 export const atTrigger = (reason: StartReason): StartingPoint => ({ from: 'trigger', reason });
 
-const isUnauthorized = ({ status }: EarlierAttempt): boolean => status === 401;
+/**
+ * No earlier node can renew a credential, so starting over would only repeat its writes at every trial of an outage.
+ * Release 1.3.0 stored no `login`.
+ *
+ * @compat 1.3.0 data
+ */
+const mayNeedToken = ({ login, status }: EarlierAttempt): boolean =>
+  login ? login === 'parameter' : status === 401;
 
 /** An execution ID proves nothing: another installation, or a restored database, uses the same IDs. */
 function isOfSameTask(

@@ -15,6 +15,8 @@ export interface KnownOutage {
   /** When the outage began, as an ISO 8601 timestamp. */
   readonly since: string;
   readonly error: string;
+  /** The name of the n8n credential, if the server rejects its login. */
+  readonly credential?: string | undefined;
 }
 
 export async function readOutage(

@@ -1,9 +1,10 @@
 /** Returns advice for the user on how to fix a task's error. */
 export function adviceFor(error: string, otherwise = 'Fix the cause, then retry.'): string {
+  // This comes first, because n8n blames the credential for every HTTP 403, also for that of a rate limit.
+  if (/\b429\b|too many requests|rate limit|quota exceeded for/i.test(error))
+    return 'The provider is throttling requests: wait, or lower the rate limit.';
   if (/\b40[13]\b|unauthori[sz]ed|authori[sz]ation failed|api key|credential/i.test(error))
     return 'Fix the credential in n8n, then retry.';
-  if (/\b429\b|too many requests|rate limit/i.test(error))
-    return 'The provider is throttling requests: wait, or lower the rate limit.';
   if (/\bbudget\b/i.test(error)) return 'Raise the budget, then retry.';
   return otherwise;
 }

@@ -20,8 +20,10 @@ export function layersOf(error: Fields): Fields[] {
     if (layers.size >= MAX_LAYERS) break;
     const bodies = originalMessages(layer).map(quotedBody);
     const inner = [...CAUSES.map((name) => layer[name]), fieldsOf(layer.context)?.data, ...bodies];
-    for (const cause of inner.flat().flatMap((each): Fields | Fields[] => fieldsOf(each) ?? []))
-      layers.add(cause);
+    // A body can be a list of errors.
+    for (const cause of inner.flat().map(fieldsOf).flat().map(fieldsOf)) {
+      if (cause) layers.add(cause);
+    }
   }
   return [...layers].slice(0, MAX_LAYERS);
 }

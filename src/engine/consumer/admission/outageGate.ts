@@ -120,9 +120,10 @@ export class OutageGate {
   private end(execution: number, name: string, result: RunResult | undefined): void {
     const { breaker, outage } = this;
     const { emit } = this.options;
-    const { message = '', node, host } = (result && errorOf(result)) ?? {};
-    // The errors of most app nodes name no host, but each such node has one service.
-    breaker.end(execution, name, result && healthSignalOf(result), performance.now(), host ?? node);
+    const { message = '', node, host, credential } = (result && errorOf(result)) ?? {};
+    // A credential may serve several hosts. Some errors name no host, but each node has one service.
+    const service = credential ?? host ?? node;
+    breaker.end(execution, name, result && healthSignalOf(result), performance.now(), service);
     if (breaker.isOpen === (outage !== undefined)) return;
     if (outage) {
       this.outage = undefined;
@@ -130,7 +131,7 @@ export class OutageGate {
       emit('outage_ended', outage);
     } else {
       const error = truncate(mask(message), MAX_ERROR) + (node ? ` (node "${node}")` : '');
-      this.outage = { since: new Date().toISOString(), error };
+      this.outage = { since: new Date().toISOString(), error, ...(credential && { credential }) };
       emit('outage_began', this.outage);
     }
     this.options.requestJob();

@@ -87,18 +87,14 @@ export function failureContext(source: FailureSource, now: number = currentTime(
  * script adds it.
  */
 export function attemptEntry(
-  {
-    message,
-    execution,
-    node,
-    httpStatus,
-  }: Pick<RunError, 'message' | 'execution' | 'node' | 'httpStatus'>,
+  { message, execution, node, httpStatus, condition, credential }: Omit<RunError, 'name'>,
   delayMs: number,
   counts: boolean,
   now = currentTime(),
   obstacle?: Obstacle,
 ): string {
   const at = new Date(now).toISOString();
+  const login = credential === undefined ? 'parameter' : 'credential';
   const entry: HistoryEntry = {
     at,
     error: shorten(mask(message), MAX_ATTEMPT),
@@ -107,6 +103,7 @@ export function attemptEntry(
     execution,
     node: node && shorten(node, MAX_ATTEMPT),
     status: httpStatus,
+    login: condition === 'unauthorized' ? login : undefined,
     obstacle,
   };
   return JSON.stringify(entry);

@@ -1,6 +1,6 @@
 import { type Attempt, attemptsOf } from '../../../base/domain/task';
 import type { Obstacle } from '../../../base/failures/classify';
-import type { StartingPoint } from '../../../base/failures/startingPoint';
+import type { RejectedLogin, StartingPoint } from '../../../base/failures/startingPoint';
 import type { TaskRecord } from '../../../base/redis/taskRecord';
 
 /**
@@ -24,6 +24,7 @@ export interface HistoryEntry extends Attempt {
   readonly node?: string | undefined;
   /** The HTTP status of the error. */
   readonly status?: number | undefined;
+  readonly login?: RejectedLogin | undefined;
   readonly obstacle?: Obstacle | undefined;
   readonly start?: StartingPoint | undefined;
   readonly run?: RunMark | undefined;

@@ -268,14 +268,18 @@ function exhaustedOverflowQueues(seen: QueueSnapshot, { snapshot }: RuleContext)
  */
 function outage({ queue, outage, now }: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
   const error = outage && (now?.failing?.error ?? outage.error);
-  const advice = adviceFor(
-    error ?? '',
-    'Check the upstream API of the failing node, and its credential and URL.',
-  );
+  const { credential } = outage ?? {};
+  const advice = credential
+    ? `Reconnect or correct the credential "${credential}" in n8n.`
+    : adviceFor(
+        error ?? '',
+        'Check the upstream API of the failing node, and its credential and URL.',
+      );
+  const cause = credential ? `, because the credential "${credential}" is rejected` : '';
   return {
     condition: ifRecorded(snapshot, outage),
     beginMs: 0,
-    text: `Executions of queue "${queue}" ${outage ? 'keep failing' : 'are no longer failing repeatedly'}.`,
+    text: `Executions of queue "${queue}" ${outage ? `keep failing${cause}` : 'are no longer failing repeatedly'}.`,
     detail: error && `Last error: ${sentence(error)}`,
     hint: `${advice} Until a task succeeds, the trigger runs one task at a time, and for up to 24 hours failures do not count toward Max Attempts. After a fix, Retry Now skips the wait.`,
     since: outage && new Date(outage.since),
