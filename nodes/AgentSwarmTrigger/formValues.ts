@@ -1,7 +1,8 @@
 import type { IExecuteFunctions, INode, INodeProperties, ITriggerFunctions } from 'n8n-workflow';
 
-import { ownValueAt, ValidationError } from '../../src/internal';
+import { ValidationError } from '../../src/internal';
 import { field, propertiesOf } from '../lib/forms/fields';
+import { retryOptionOf } from '../lib/forms/retryOptions';
 import { behaviourOf } from '../lib/forms/versions';
 import { TRIGGER_COLLECTIONS } from '../lib/legacyForms/trigger';
 import { queueForm } from './description';
@@ -55,10 +56,8 @@ export function readTimeouts(context: IExecuteFunctions): Values {
  * @throws ValidationError if a workflow's JSON has another value than the two choices
  */
 export function continuesAtFailedNode(trigger: INode): boolean {
-  const { hasSections, retriesFromFailedNode } = behaviourOf(trigger);
-  const retries = hasSections ? ['retries'] : ['options', 'retries', 'values'];
-  const chosen = ownValueAt(trigger.parameters, [...retries, 'retryFrom']);
-  if (chosen === undefined) return retriesFromFailedNode;
+  const chosen = retryOptionOf(trigger, 'retryFrom');
+  if (chosen === undefined) return behaviourOf(trigger).retriesFromFailedNode;
   if (chosen === 'failed_node' || chosen === 'trigger') return chosen === 'failed_node';
   throw new ValidationError(
     'Retry From',

@@ -6,11 +6,13 @@ import { afterExecution, executionKey } from '../n8nInternals/runningExecution/e
 
 /* Lets a sub-workflow find its callers. Maps in memory are enough, because it runs in its caller's process. */
 
+type Tracked = Pick<IExecuteFunctions, 'getExecutionId'>;
+
 /** A context of each running execution of a task, by execution ID. */
-const executions = new Map<string, object>();
+const executions = new Map<string, Tracked>();
 
 /** Lets `runningExecution` find this execution until it ends. Returns false if it is already tracked. */
-export function trackExecution(context: Pick<IExecuteFunctions, 'getExecutionId'>): boolean {
+export function trackExecution(context: Tracked): boolean {
   const id = context.getExecutionId();
   if (executionKey(executions.get(id) ?? {}) === executionKey(context)) return false;
   executions.set(id, context);
@@ -18,7 +20,7 @@ export function trackExecution(context: Pick<IExecuteFunctions, 'getExecutionId'
   return true;
 }
 
-export const runningExecution = (id = ''): object | undefined => executions.get(id);
+export const runningExecution = (id = ''): Tracked | undefined => executions.get(id);
 
 /** The contexts of the running Execute Workflow nodes at which a retry could continue, by execution ID. */
 const calls = new Map<string, IExecuteFunctions>();

@@ -105,7 +105,7 @@ export class SavedCalls {
     const key = JSON.stringify([workflowId ?? label, pending]);
     if (this.workflows.has(key)) return [...names];
     this.workflows.add(key);
-    const workflow = workflowId ? await readWorkflow(workflowId) : undefined;
+    const workflow = workflowId ? await readWorkflow(workflowId).catch(() => undefined) : undefined;
     return [...names, ...(workflow ? await this.couldRunIn(workflow, pending) : [label])];
   }
 

@@ -3,6 +3,7 @@ import type {
   INodeExecutionData,
   IRunExecutionData,
   IWorkflowExecuteAdditionalData,
+  IWorkflowSettings,
   RelatedExecution,
 } from 'n8n-workflow';
 
@@ -158,19 +159,30 @@ export async function readExecution(
   return { workflow: { connections: {}, ...workflowData }, record, isFinal };
 }
 
+export interface StoredWorkflow extends WorkflowGraph {
+  readonly settings?: IWorkflowSettings | undefined;
+  readonly isPublished: boolean;
+}
+
 interface WorkflowStore {
   get(
     where: { id: string },
     options: { relations: string[] },
-  ): Promise<(WorkflowGraph & { readonly activeVersion?: WorkflowGraph | null }) | null>;
+  ): Promise<(StoredWorkflow & { readonly activeVersion?: WorkflowGraph | null }) | null>;
 }
 
-/** The published version of a workflow. Undefined when it cannot be read. */
-export async function readWorkflow(id: string): Promise<WorkflowGraph | undefined> {
-  const found = await n8nService<WorkflowStore>('WorkflowRepository')
-    ?.get?.({ id }, { relations: ['activeVersion'] })
-    .catch(() => undefined);
+export const workflowStore = (): Partial<WorkflowStore> | undefined =>
+  n8nService<WorkflowStore>('WorkflowRepository');
+
+/**
+ * Reads the published version of a workflow, or else its draft.
+ *
+ * @throws if n8n's database is unavailable
+ */
+export async function readWorkflow(id: string): Promise<StoredWorkflow | undefined> {
+  const found = await workflowStore()?.get?.({ id }, { relations: ['activeVersion'] });
   if (!found?.nodes) return undefined;
-  const { nodes, connections } = found.activeVersion ?? found;
-  return { id, name: found.name, nodes, connections };
+  const { name, settings, activeVersion } = found;
+  const { nodes, connections } = activeVersion ?? found;
+  return { id, name, nodes, connections, settings, isPublished: Boolean(activeVersion) };
 }
