@@ -24,6 +24,7 @@ const SMOKE = [
   '/trigger/(trigger|republish|credential)\\.',
   '/outcomes/outcomes\\.(?!queue\\.extended)',
   '/retries/(failedNode|lastErrors|retryFromTrigger)\\.',
+  '/retries/errorWorkflow\\.both\\.test',
   '/metering/(metering|afterWait)\\.',
   '/rateLimits/rateLimitedChatModel\\.single\\.',
   '/swarms/chains\\.',

@@ -52,6 +52,7 @@ export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './base
 export { type ClosedBy, groupSchema } from './base/domain/groups';
 export type {
   DeliveryItem,
+  FailedTask,
   Readiness,
   RunHost,
   SavedEnd,

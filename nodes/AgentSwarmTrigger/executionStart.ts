@@ -19,6 +19,7 @@ import {
   withRedisOf,
 } from '../../src/internal';
 import { storeDigests } from '../lib/executions/runDigests';
+import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
 import { obeyStop } from '../lib/executions/stopWatch';
 import { saveTurnsOnce } from '../lib/executions/turnsOnce';
 import { readRedisSettings } from '../lib/forms/credentials';
@@ -69,6 +70,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
   watchErrors(context);
+  takeOverErrorWorkflow(context);
   if (storesOutputAsResult) requestOutput(context, failsOnLastErrors);
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.
   if (!canFollowExecution(context)) {

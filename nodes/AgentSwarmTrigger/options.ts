@@ -298,6 +298,24 @@ const retryFields = {
     'A task is dead-lettered once n8n has crashed this many times while running it',
     { min: 1, max: 1000, default: DEFAULTS.maxCrashes },
   ),
+  runErrorWorkflow: field.choice(
+    'Run Error Workflow',
+    "When n8n runs the error workflow from this workflow's settings, or its own Error Trigger",
+    {
+      choices: {
+        dead_letter: [
+          'For Each Dead Letter',
+          'Once, when a task has failed permanently, also without an execution. The error names the task.',
+        ],
+        failed_execution: [
+          'For Each Failed Execution',
+          'Also if a retry follows, but not for a task that fails in another way, such as a timeout',
+        ],
+      },
+      ...defaultsOf('runErrorWorkflow'),
+      noDataExpression: true,
+    },
+  ),
 };
 
 /**

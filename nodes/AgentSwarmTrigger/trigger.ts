@@ -7,6 +7,7 @@ import {
   describeSharing,
   type EmitEvent,
   type EventName,
+  type FailedTask,
   formatError,
   howToMove,
   listDeadLettersCommand,
@@ -21,7 +22,9 @@ import { triggerIdOf } from '../lib/activation/startReport';
 import { startTrigger } from '../lib/activation/startTrigger';
 import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
 import { describeFutile, describeFutileNodes } from '../lib/executions/futileErrors';
+import { reportDeadLetter } from '../lib/executions/reportDeadLetter';
 import { n8nRuns } from '../lib/executions/runHost';
+import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
 import { checkActivation } from '../lib/n8nInternals/checks';
 import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
@@ -50,6 +53,9 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
   }
   watchForShutdown();
   const log = logEvents(context, settings.topology.queue);
+  const deadLettered = takeOverErrorWorkflow(context)
+    ? (failed: FailedTask) => reportDeadLetter(context, failed)
+    : undefined;
   const options = {
     settings,
     conversation,
@@ -59,7 +65,7 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
       broker: () => readBrokerSettings(context),
       redis: () => readRedisSettings(context),
     },
-    host: n8nRuns(context),
+    host: { ...n8nRuns(context), deadLettered },
     workflow: { name: workflow.name ?? '', id: workflow.id },
     trigger: triggerIdOf(context),
     node: context.getNode().name,

@@ -166,6 +166,7 @@ const SINCE = {
 export const NEW_DEFAULTS = {
   atDailyQuota: { earlier: 'snooze', now: 'hold' },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+  runErrorWorkflow: { earlier: 'failed_execution', now: 'dead_letter' },
 } as const satisfies Record<string, ChangedDefault>;
 
 interface ChangedDefault {

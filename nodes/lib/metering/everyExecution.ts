@@ -1,6 +1,7 @@
 import { callerNotes, notesIn } from '../executions/errors/notes';
 import type * as ErrorWatch from '../executions/errors/watch';
 import { followingPlanIn } from '../executions/meteringPlan';
+import type * as Skipping from '../executions/skipErrorWorkflow';
 import { onExecutionStart } from '../n8nInternals/runningExecution/lifecycle';
 import type * as Adoption from './adoptExecution';
 import { callerMeters } from './callerMeters';
@@ -8,6 +9,7 @@ import { callerMeters } from './callerMeters';
 /* eslint-disable @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update */
 const adoption = () => require('./adoptExecution') as typeof Adoption;
 const errorWatch = () => require('../executions/errors/watch') as typeof ErrorWatch;
+const skipping = () => require('../executions/skipErrorWorkflow') as typeof Skipping;
 /* eslint-enable @typescript-eslint/no-require-imports */
 
 /**
@@ -26,5 +28,10 @@ export function followTasks(): void {
       errorWatch().watchErrors(context, notes);
       if (plan) await adoption().adoptExecution(context, { plan, inherited });
     });
-  });
+  }, skipEarlyFailures);
+}
+
+/** A process may resume a task's execution, or find that it has crashed, before it has run any trigger. */
+function skipEarlyFailures(triggerType: string): void {
+  if (triggerType.endsWith('.agentSwarmTrigger')) skipping().skipEarlyFailures();
 }

@@ -23,4 +23,6 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   redisType: 'How Redis or Valkey is deployed.',
   retryFrom: 'See the [exceptions](../behaviour/retries.md#where-a-retry-starts).',
   reuseAnswers: 'See [Response cache](../behaviour/response-cache.md).',
+  runErrorWorkflow:
+    'See [its item and the exceptions](../behaviour/dead-letters.md#the-error-workflow).',
 };

@@ -78,6 +78,29 @@ export type SavedEnd = ExecutionEnd & {
   readonly readUnmetered?: (taskKey: string) => Promise<UnmeteredChange | undefined>;
 };
 
+/** A task or message that has been dead-lettered. Fields whose value is unknown are null. */
+export interface FailedTask {
+  readonly task: {
+    readonly task_id: string | null;
+    readonly key: string | null;
+    readonly queue: string | null;
+    readonly intent: string | null;
+    readonly ref: string | null;
+    readonly tenant: string | null;
+    /** How many attempts have started. Snoozes do not count. */
+    readonly attempts: number;
+    readonly reason: string;
+    readonly dead_letter_id: string;
+  };
+  readonly message: string | null;
+  /** The name of the error. */
+  readonly error: string | null;
+  readonly httpStatus: number | null;
+  readonly node: string | null;
+  /** The ID of the task's last execution. */
+  readonly execution: string | null;
+}
+
 /** The engine's interface to the application that runs workflows: n8n, or a mock in benchmarks. */
 export interface RunHost {
   /**
@@ -111,6 +134,11 @@ export interface RunHost {
   readonly tasksOf?: (execution: string) => Promise<string[]>;
   /** Stops a running or suspended execution and its sub-workflows. Returns false if it had ended by itself. */
   readonly stop?: (execution: string) => Promise<boolean>;
+  /**
+   * Called once a dead letter is in its queue. The delivery is settled only when the promise resolves, so the call is
+   * repeated after a crash. Must not reject.
+   */
+  readonly deadLettered?: ((failed: FailedTask) => Promise<void>) | undefined;
   /** Whether the workflow has been published since the last call, without a restart of this trigger. */
   readonly wasPublished?: () => Promise<boolean>;
   /** Called before `resume`. If this method is omitted, every execution is considered ready. */

@@ -71,6 +71,7 @@ export class SimulatedProcess {
 
   constructor(protected readonly options: ProcessOptions) {
     const { name, broker, queueId, settings, host, manualJobs = ['leases', 'outcomes'] } = options;
+    const { deadLettered } = host;
     publishers.set(name, {
       publish: (message) => this.publish(message),
       checkExchange: () => Promise.resolve(),
@@ -96,6 +97,7 @@ export class SimulatedProcess {
             options.ended(new Error('a run started in a confirmed pause'));
           return host.start(items);
         },
+        deadLettered: deadLettered && ((failed) => this.callHost(() => deadLettered(failed))),
       },
       workflow: { name: 'a model' },
       emit(name, event) {
@@ -234,6 +236,11 @@ export class SimulatedProcess {
     return await new Promise<T>((resolve, reject) => {
       if (this.isAlive) this.calls.push({ name, act, resolve, reject });
     });
+  }
+
+  /** Makes a call that the host itself repeats until it succeeds. */
+  private async callHost(act: () => Promise<void>): Promise<void> {
+    await this.call('host', act).catch(() => this.callHost(act));
   }
 
   private async publish(message: Outgoing): Promise<void> {

@@ -88,6 +88,10 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
     expect(isPublished === '1', `the dead letter is not marked as published: ${text}`);
     const isThere = broker.deadLetters.some(({ messageId }) => messageId === id);
     expect(isThere, `has no dead letter: ${text}`);
+    expect(
+      simulation.announced.has(String(id)),
+      `the host was not told of the dead letter: ${text}`,
+    );
   }
   for (const task of published) {
     expect(simulation.hasEnded(task), `is lost: ${JSON.stringify(task)}`);

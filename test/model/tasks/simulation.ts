@@ -84,6 +84,8 @@ export class Simulation {
   readonly queueId = `model-${randomUUID()}`;
   /** Dead letters that were deleted after their replay. */
   readonly replayed: Message[] = [];
+  /** The IDs of the dead letters of which the host was told. */
+  readonly announced = new Set<string>();
   /** Whether Redis has lost all its data at any point in this simulation. */
   wasEmptied = false;
   /** The Redis client for calls from outside the simulated processes. These calls execute immediately. */
@@ -339,7 +341,11 @@ export class Simulation {
       redis: this.redis,
       queueId: this.queueId,
       settings: this.settings,
-      host: { reportsOutputs: true, start: (items) => this.startRun(process, items) },
+      host: {
+        reportsOutputs: true,
+        start: (items) => this.startRun(process, items),
+        deadLettered: async ({ task }) => void this.announced.add(task.dead_letter_id),
+      },
       ended: (result) => {
         if (result instanceof Error) {
           this.invariants.violations.push(`an unexpected error: ${String(result.stack)}`);

@@ -338,7 +338,7 @@ describe('a task ends exactly once when', () => {
       simulation.process(0).loseChannel();
       simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
-      await simulation.end(failed(400), 5);
+      await simulation.end(failed(400), 6);
       simulation.publish({ key: 'a', version: 1 }, 'a1');
       await simulation.take(1, 1);
       const { fingerprint } = await simulation.hashOf('a');

@@ -36,6 +36,7 @@ export const completeOperation = outcomeOperation({
   toolDescription:
     'Report that the task you are working on is done, with its result. Call this once, after everything else.',
   result: 'completed',
+  completes: true,
   fields: {
     result: field.json(
       'Result',

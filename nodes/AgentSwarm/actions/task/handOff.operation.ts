@@ -25,6 +25,7 @@ export const handOffOperation = taskOperation({
   toolDescription:
     'Pass the task you are working on to agents who can do it better. This ends your work on it: do nothing more for the task.',
   result: 'handed_off',
+  completes: true,
   holds: 'the new task and the number of hand-offs so far',
   fields: {
     ...destinationFields(

@@ -8,6 +8,7 @@ import {
   type WithRedis,
 } from '../../../../src/internal';
 import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
+import { noteCompletion } from '../../../lib/executions/skipErrorWorkflow';
 import { field, type Form } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { fromAi } from '../../../lib/forms/toolFields';
@@ -43,6 +44,8 @@ interface TaskOperation<F extends Form, O extends Form, T> extends OperationText
   readonly result: string;
   /** A phrase that says what the operation's result contains, for the help text of the Include Result option. */
   readonly holds: string;
+  /** Whether the task is done after `report`. */
+  readonly completes?: boolean;
   /** Called once per node run. Returns a function that reads an item's `value`, which is then passed to `report`. */
   read(
     run: OperationContext<WithOptions<F, O>>,
@@ -78,9 +81,11 @@ export function taskOperation<F extends Form, O extends Form, T>(
         const value = await read(index, delivery);
         const token = await verifyTokenForChange(context, delivery, withRedis);
         if (token.test) return { ...operation.preview(value), test: true };
-        return await getOrInsert(reports, delivery, () =>
+        const result = await getOrInsert(reports, delivery, () =>
           operation.report(withRedis, token, value, context.getExecutionCancelSignal(), warn),
         );
+        if (operation.completes) noteCompletion(context);
+        return result;
       };
     },
   });

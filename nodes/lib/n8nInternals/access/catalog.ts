@@ -82,6 +82,11 @@ export const INTERNALS = {
     effect:
       'Cancel cannot stop a suspended execution or a sub-workflow, and reports the stop as unconfirmed.',
   },
+  error_workflow: {
+    problem: 'WorkflowExecutionService.executeErrorWorkflow is missing or cannot be called',
+    effect:
+      'The error workflow runs for each failed execution, even if a retry follows, and not for dead letters.',
+  },
   execution_retry: {
     problem: 'hooks.retryOf and resumeToken are missing',
     effect: 'A manually retried execution may dispatch its tasks again.',

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 /*
  * Accesses services in n8n's dependency injection container, for data that node contexts do not expose: the workflows
  * and records of other executions, and the number of workers. All uses are read-only, except the restart of
- * triggers and `stopExecution`. `test/contract/n8nTexts.test.ts` looks for each service in the installed n8n.
+ * triggers, `stopExecution` and `errorWorkflow.ts`. `test/contract/n8nTexts.test.ts` looks for each service in the installed n8n.
  */
 
 export interface N8nService {
@@ -24,6 +24,7 @@ export const N8N_SERVICES = {
   InstanceSettings: { from: ['n8n-core'] },
   OwnershipService: { from: ['../dist/services/ownership.service', '@n8n/backend-services'] },
   ScalingService: { from: ['../dist/scaling/scaling.service'] },
+  WorkflowExecutionService: { from: ['../dist/workflows/workflow-execution.service'] },
   WorkflowHistoryRepository: { from: ['@n8n/db'] },
   WorkflowPublicationNotifier: { from: [`${PUBLICATION}-notifier`], since: '2.40.7' },
   WorkflowPublicationOutboxRepository: { from: ['@n8n/db'], since: '2.40.7' },

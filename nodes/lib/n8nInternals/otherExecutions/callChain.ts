@@ -46,6 +46,7 @@ interface ExecutionStore {
 
 /** The maximum depth of nested sub-workflows to follow. */
 const MAX_DEPTH = 100;
+const WITH_DATA = { includeData: true, unflattenData: true };
 
 /**
  * Returns the running execution followed by the callers that are waiting for it, nearest first. The chain stops at a
@@ -68,6 +69,23 @@ export async function readCallChain(context: IExecuteFunctions): Promise<ChainLi
     stored = await readCaller(context, id).catch(() => undefined);
   }
   return chain;
+}
+
+interface SavedLink {
+  readonly mode: WorkflowExecuteMode | undefined;
+  readonly workflowId: string;
+  readonly record: IRunExecutionData;
+}
+
+/** Reads a saved execution, followed by the callers that wait for it. The list ends where a record is missing. */
+export async function readExecutionAndCallers(id: string): Promise<SavedLink[]> {
+  const stored = await executionStore()?.findSingleExecution?.(id, WITH_DATA);
+  const { mode, data: record, workflowData } = stored ?? {};
+  if (!record || !workflowData) return [];
+  const caller = record.parentExecution;
+  const isAwaited = mode === 'integrated' && caller && caller.shouldResume !== false;
+  const callers = isAwaited ? await readExecutionAndCallers(caller.executionId) : [];
+  return [{ mode, workflowId: workflowData.id, record }, ...callers];
 }
 
 /**
@@ -95,7 +113,7 @@ async function readCaller(
   id: string,
 ): Promise<StoredExecution | undefined> {
   const store = executionStore();
-  const stored = await store?.findSingleExecution?.(id, { includeData: true, unflattenData: true });
+  const stored = await store?.findSingleExecution?.(id, WITH_DATA);
   if (store?.findSingleExecution && (!stored || stored.workflowData?.nodes)) return stored;
   reportMissing(context, 'caller_workflow');
   const data = await context.getExecutionDataById(id);

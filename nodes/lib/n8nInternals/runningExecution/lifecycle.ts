@@ -1,4 +1,4 @@
-import type { IExecuteFunctions, INode, INodeTypes, IRunExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, INodeTypes, IRun, IRunExecutionData } from 'n8n-workflow';
 
 import { undeclared } from '../access/context';
 import { n8nVersion } from '../access/environment';
@@ -36,6 +36,8 @@ interface RunningWorkflow {
 interface StartEvent {
   readonly workflowInstance?: RunningWorkflow;
   readonly executionData?: IRunExecutionData;
+  /** Set instead of the other properties when an execution has ended. */
+  readonly runData?: IRun;
 }
 
 interface Subscription {
@@ -61,9 +63,23 @@ export const hearsExecutions = (context: object): boolean =>
   slots[SLOT]?.hasHeard === true &&
   undeclared(context).additionalData?.hooks?.handlers?.workflowExecuteResume !== undefined;
 
-/** Calls `handler` whenever an execution starts or resumes in this process. Its errors are ignored. Never throws. */
-export function onExecutionStart(handler: (execution: StartingExecution) => void): void {
-  const listener = ({ workflowInstance: workflow, executionData: record }: StartEvent): void => {
+/**
+ * Calls `handler` whenever an execution starts or resumes in this process. Its errors are ignored. Never throws.
+ *
+ * @param seesTrigger gets the node type of the execution's trigger. It is also called when an execution ends, which is
+ *   the only event for a crashed execution that n8n finds at startup.
+ */
+export function onExecutionStart(
+  handler: (execution: StartingExecution) => void,
+  seesTrigger?: (type: string) => void,
+): void {
+  const listener = ({
+    workflowInstance: workflow,
+    executionData: record,
+    runData,
+  }: StartEvent): void => {
+    const trigger = (record ?? runData?.data)?.executionData?.runtimeData?.triggerNode;
+    if (trigger) seesTrigger?.(trigger.type);
     // The main process of queue mode announces an execution that it only enqueues, without a workflow.
     if (!workflow || !record?.executionData) return;
     const { runtimeData, contextData, nodeExecutionStack } = record.executionData;
@@ -107,7 +123,7 @@ function subscribe(subscription: Subscription): void {
   }
   Service()(AgentSwarmListener);
   const { prototype } = AgentSwarmListener;
-  for (const event of ['workflowExecuteBefore', 'workflowExecuteResume']) {
+  for (const event of ['workflowExecuteBefore', 'workflowExecuteResume', 'workflowExecuteAfter']) {
     OnLifecycleEvent(event)(prototype, 'started', { value: prototype.started });
   }
 }

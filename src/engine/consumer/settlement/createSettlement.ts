@@ -5,6 +5,7 @@ import type { Job } from '../../../base/core/jobs';
 import { retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
 import { currentTime } from '../../../base/core/time';
 import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
+import { failedTaskOf } from '../../deadLetters/failedTask';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RunHost } from '../../../base/domain/host';
 import type { RetryLater, RunError, TaskOutcome } from '../../../base/domain/outcome';
@@ -203,6 +204,9 @@ function createPublisher(
       const deadLetter = { ...signed, properties: { ...properties, messageId } };
       // Ignore errors: a dead letter that is missing from the index is added when the index is next read.
       await deadLetterIndex.add(deadLetter).catch(() => undefined);
+    },
+    async announce(message, delivery) {
+      await options.host.deadLettered?.(failedTaskOf(message, delivery));
     },
   });
 }

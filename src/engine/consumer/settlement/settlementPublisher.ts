@@ -24,6 +24,8 @@ export interface SettlementPublisherOptions {
   onUnavailable(error: AgentSwarmError): void;
   /** Adds a published dead letter to the dead-letter queue's index in Redis. Must not reject. */
   indexDeadLetter(message: Outgoing): Promise<void>;
+  /** Tells the host of a published dead letter. Must not reject. */
+  announce?(message: Outgoing, delivery: Delivery): Promise<void>;
   readonly payloads: TaskPayloads;
 }
 
@@ -102,6 +104,7 @@ export class SettlementPublisher {
       },
     );
     await this.options.indexDeadLetter(message);
+    await this.options.announce?.(message, delivery);
   }
 
   private async publishDelayed(make: (keep: Keep) => Unrouted, delayMs: number): Promise<void> {

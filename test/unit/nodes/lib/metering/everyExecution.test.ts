@@ -59,6 +59,7 @@ function announce(
     },
     getWorkflow: () => ({ id }),
     getMode: () => source,
+    continueOnFail: () => false,
     getExecutionId: () => '1',
     getExecutionContext: () => ({ triggerNode: { type: 'any' }, ...runtimeData }),
   } as unknown as IExecuteFunctions;
@@ -161,7 +162,7 @@ test('a reloaded package replaces the listener, whose errors fail no execution',
   onExecutionStart(handler);
   expect(() => announce()).not.toThrow();
   expect(handler).toHaveBeenCalledTimes(1);
-  expect(mockListeners).toHaveLength(2);
+  expect(mockListeners).toHaveLength(3);
 });
 
 test.each([
