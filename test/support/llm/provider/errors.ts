@@ -40,8 +40,8 @@ const flagged = errorBody(
   'invalid_prompt',
 );
 
-export function injected(status: number): ErrorBody {
-  if (status === 429) return errorBody('Rate limit reached.', 'requests', 'rate_limit_exceeded');
+export function injected(status: number, rateLimitMessage = 'Rate limit reached.'): ErrorBody {
+  if (status === 429) return errorBody(rateLimitMessage, 'requests', 'rate_limit_exceeded');
   if (status === 400) return flagged;
   const message = 'The server had an error while processing your request. Sorry about that!';
   return errorBody(message, status >= 500 ? 'server_error' : 'invalid_request_error');

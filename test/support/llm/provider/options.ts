@@ -21,7 +21,7 @@ interface Aim {
 /** An injected fault. */
 export type Fault = Aim &
   (
-    | { kind: 'status'; status: number; retryAfterSeconds?: number }
+    | { kind: 'status'; status: number; retryAfterSeconds?: number; message?: string }
     /**
      * Drops the connection, either before processing the request (`start`) or after processing and charging it
      * (`answer`).

@@ -148,7 +148,7 @@ export class ProviderServer {
       if (fault.status === 429) call.refusedBy = 'fault';
       const { retryAfterSeconds: seconds } = fault;
       const headers = retryHeaders(seconds && seconds * 1000, this.options.countsAs);
-      return refuse(fault.status, errors.injected(fault.status), headers);
+      return refuse(fault.status, errors.injected(fault.status, fault.message), headers);
     }
     await this.answer(open, request, fault);
   }

@@ -113,6 +113,7 @@ describe('after the model has stopped retrying, a failed request', () => {
 
   test.each<[what: string, error: unknown]>([
     ['a lack of credit', errorWith({ status: 429 }, 'You exceeded your current quota')],
+    ['a daily quota', errorWith({ status: 429 }, 'Rate limit reached on requests per day (RPD)')],
     ['a prompt above the limit', errorWith({ status: 429 }, 'Request too large for gpt-4o')],
     ['an outage', errorWith({ status: 503 })],
     ['a timeout', errorWith({}, 'Request timed out.')],
