@@ -273,7 +273,7 @@ const retryFields = {
       choices: {
         hold: [
           'Hold the Queue',
-          "Tasks wait until the quota renews, without using attempts or snoozes. If the failed task has a tenant, only that tenant's tasks wait. The task of a conversation is dead-lettered instead.",
+          "Tasks wait until the quota renews, or only those of the failed task's tenant. A conversation's task is dead-lettered instead.",
         ],
         snooze: [
           'Snooze Each Task',

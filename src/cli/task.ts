@@ -246,8 +246,8 @@ function nextStep(task: FoundTask): string[] {
   const { state, due_at: due, lease_until: until, outcome, waits_for: wait } = task;
   if (state === 'replayed') return [`  ${REPLAYED}`];
   if (outcome !== undefined) return [`  outcome reported, not settled yet: ${outcome}`];
-  if (wait !== undefined)
-    return [`  waiting for ${WAITS[wait]}${task.hold ? `: ${task.hold}` : ''}`];
+  if (task.hold) return [`  held: ${task.hold}`];
+  if (wait !== undefined) return [`  waiting for ${WAITS[wait]}`];
   if (state === 'running') return [`  running, lease expires at ${until ?? 'an unknown time'}`];
   if (due === undefined) return [];
   if (state === 'waiting') return [`  waiting for an outcome until ${due}`];

@@ -1,4 +1,4 @@
-import { counted, figure } from '../../base/core/format';
+import { counted, figure, sentence } from '../../base/core/format';
 import type { Wording } from '../../base/domain/wording';
 import { formatDollars } from '../../llm/costReports/format';
 import { dayIn } from '../../llm/spending/periods';
@@ -47,7 +47,7 @@ export function wordingOfHolds(queue: string, holds: readonly Described[]): Word
   const isWhole = first.tenant === WHOLE_QUEUE;
   if (isWhole || holds.length === 1) {
     const held = isWhole ? `Queue "${queue}"` : `Tenant "${first.tenant}" in queue "${queue}"`;
-    const error = isQuota(first) ? [`Last error: ${first.quota.message}`] : [];
+    const error = isQuota(first) ? [`Last error: ${sentence(first.quota.message)}`] : [];
     const detail = [`${limitOf(first)} is exhausted.`, ...warning, ...error].join(' ');
     return { text: `${held} is held ${untilOf(first)}.`, detail, hint };
   }

@@ -36,14 +36,14 @@ export const fanOutOptions = {
   ),
   ifHeld: field.choice(
     'When Tasks Are Held',
-    'What to do with tasks that wait for an exhausted budget or daily quota, at any depth',
+    'What to do with tasks that wait for an exhausted budget or daily quota, at any depth. A task that fails does not run later. A hold that ends within 5 minutes fails no task.',
     {
       choices: {
         fail_if_awaited: [
           'Fail Them if Someone Is Waiting',
-          'If a chat, webhook or form is waiting for the results, held tasks fail at once and do not run later, unless the hold ends within 5 minutes. Otherwise they wait.',
+          'If a chat, webhook or form waits for a response, held tasks fail at once',
         ],
-        wait: ['Wait', 'Held tasks continue when the hold ends, and fail at the deadline'],
+        wait: ['Wait', 'Held tasks continue when the hold ends, or fail at the deadline'],
       },
       ...defaultsOf('ifHeld'),
     },

@@ -122,7 +122,8 @@ function summaryOf({
       at <Time at={endedAt} />
     </>
   );
-  if (wait) return `Waiting for ${WAITS[wait]}${report.hold ? `: ${report.hold}` : '.'}`;
+  if (report.hold) return `Held: ${report.hold}`;
+  if (wait) return `Waiting for ${WAITS[wait]}.`;
   switch (state) {
     case 'unknown':
       return 'Redis has no record of this task. It may still be in RabbitMQ, or its record may have expired.';

@@ -68,12 +68,10 @@ test.concurrent(
   "a metered LLM request holds the queue at the provider's daily limit, without being resent",
   async () => {
     const message = 'Rate limit reached for gpt-4o on requests per day (RPD): Limit 200, Used 200.';
-    const { provider, send } = await worker('model', chain, {
-      provider: { faults: [{ kind: 'status', status: 429, message }] },
-    });
+    const { provider, send } = await worker('model', chain);
+    provider.configure({ faults: [{ kind: 'status', status: 429, message }] });
     await send('a');
     await untilHeld('model', 'a');
-    // n8n's model node retries twice by itself.
-    expect(provider.calls.length).toBeLessThanOrEqual(3);
+    expect(provider.calls).toHaveLength(1);
   },
 );
