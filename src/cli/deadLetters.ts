@@ -30,6 +30,7 @@ import type {
 } from '../engine/deadLetters/deadLetter';
 import type { Discarded } from '../engine/deadLetters/discard';
 import type { Replayed } from '../engine/deadLetters/replay';
+import { STOP_WARNINGS, type WithStop } from '../engine/tasks/cancel/stopRequests';
 import { readQueueSnapshots } from '../base/rabbitmq/brokerState';
 import { withRedisOf } from '../base/redis/client';
 import {
@@ -345,7 +346,7 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
   ]);
 }
 
-function formatReplayed(result: Replayed, flags: Flags): string {
+function formatReplayed(result: WithStop<Replayed>, flags: Flags): string {
   const { replayed, done, failed, too_late: tooLate, problem, batch, superseded = 0 } = result;
   const notes = [
     tooLate > 0 &&
@@ -360,7 +361,7 @@ function formatReplayed(result: Replayed, flags: Flags): string {
 
 /** @param count how many dead letters had the outcome. A dry run shows the number of matches instead */
 function formatResult(
-  { groups, matched, looked_at, ...result }: Replayed | Discarded,
+  { groups, matched, looked_at, stop, ...result }: WithStop<Replayed | Discarded>,
   count: number,
   outcome: string,
   { dryRun }: Flags,
@@ -368,7 +369,13 @@ function formatResult(
   const line = dryRun
     ? `${matched} of ${looked_at} dead letters would be ${outcome}.`
     : `${count} of ${looked_at} dead letters ${outcome}.`;
-  return formatLines([...formatGroups(groups), line, ...formatLeftAlone(result)]);
+  const warning = stop && STOP_WARNINGS[stop];
+  return formatLines([
+    ...formatGroups(groups),
+    line,
+    ...formatLeftAlone(result),
+    ...(warning ? [warning] : []),
+  ]);
 }
 
 const MAX_GROUP_VALUES = 8;

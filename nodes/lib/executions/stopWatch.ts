@@ -11,7 +11,16 @@ const CHECK_MS = 100;
 /** The pause after Redis has not answered, so that an outage does not slow down each node. */
 const OUTAGE_MS = 30_000;
 
-const watched = new WeakSet<object>();
+/** The check of each watched execution. */
+const watched = new WeakMap<object, () => Promise<boolean>>();
+
+export const stoppedError = (): Error => new Error('The task was stopped');
+
+/** Returns whether an execution that obeys stops must end now. */
+export async function mustStop(context: FinderContext): Promise<boolean> {
+  const key = executionKey(context);
+  return (key && (await watched.get(key)?.())) === true;
+}
 
 /**
  * Makes a task's execution obey a stop even before its trigger has carried the stop out, or if no trigger runs: it starts
@@ -25,7 +34,6 @@ export function obeyStop(
 ): void {
   const key = executionKey(context);
   if (!key || watched.has(key)) return;
-  watched.add(key);
   const prepare = memoize(async () => ({
     withRedis: await openRedis(),
     tasks: (await new DeliveryFinder(context).begun()).flatMap((one) => liveTokenOf(one) ?? []),
@@ -44,8 +52,9 @@ export function obeyStop(
     checkAt = performance.now() + (isStopped === undefined ? OUTAGE_MS : CHECK_MS);
     return isStopped === true;
   };
+  watched.set(key, check);
   guardNodes(context, async () => {
-    if (performance.now() >= checkAt && (await check())) throw new Error('The task was stopped');
+    if (performance.now() >= checkAt && (await check())) throw stoppedError();
   });
   cancelInsteadOfFailing(context, check);
 }

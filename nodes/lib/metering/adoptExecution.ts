@@ -6,6 +6,7 @@ import { liveTokenOf } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { failExecution, registerCaller } from '../executions/failExecution';
 import type { MeteringPlan } from '../executions/meteringPlan';
+import { mustStop, stoppedError } from '../executions/stopWatch';
 import { saveTurnsOnce } from '../executions/turnsOnce';
 import { watchPaidNodes } from '../executions/unmetered/watch';
 import { readRedisSettings } from '../forms/credentials';
@@ -37,7 +38,8 @@ export function failWithCallee({ node, message }: FailedCall): void {
 /**
  * Meters a sub-workflow, or a resumed or manually retried execution, from its first node on.
  *
- * @throws NodeOperationError if it cannot be metered. The execution then fails regardless of On Error.
+ * @throws NodeOperationError if it cannot be metered. The execution then fails regardless of On Error, as it does if
+ *   it was stopped while it waited.
  */
 export async function adoptExecution(context: IExecuteFunctions, origin: Origin): Promise<void> {
   const { plan, inherited } = origin;
@@ -67,6 +69,11 @@ export async function adoptExecution(context: IExecuteFunctions, origin: Origin)
     endWithError(context, node.name);
     await failExecution(context, shown);
     throw shown;
+  }
+  // A stop may have come during the wait. This node has already started, so the check between nodes would miss it.
+  if (!inherited && (await mustStop(context))) {
+    endWithError(context, node.name);
+    throw stoppedError();
   }
 }
 

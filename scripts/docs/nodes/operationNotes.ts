@@ -98,7 +98,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/replay': {
     pages: ['failures', 'dead-letters'],
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../behaviour/dead-letters.md#replaying-a-subtask). Where they apply, `superseded` counts replayed updates that a newer task had overtaken, and `left_alone` the dead letters of other queues. `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../behaviour/dead-letters.md#replaying-a-subtask). Where they apply, `superseded` counts replayed updates that a newer task had overtaken, and `left_alone` the dead letters of other queues. `stop` reports on [executions that were still open](../../behaviour/dead-letters.md#executions-that-are-still-open). `batch` is the ID of this replay. A dry run sends nothing, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {
@@ -111,7 +111,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/discard': {
     pages: ['failures', 'dead-letters'],
     output:
-      '`dead_letters` has the deleted messages, without their stored payloads, so save it if you may need them. `original` is the unmasked message, including any tokens in callback URLs. The example shows only two of the headers.',
+      '`dead_letters` has the deleted messages, without their stored payloads, so save it if you may need them. `original` is the unmasked message, including any tokens in callback URLs. `stop` reports on [executions that were still open](../../behaviour/dead-letters.md#executions-that-are-still-open), if any. The example shows only two of the headers.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'rateLimit/waitForCapacity': {

@@ -105,6 +105,11 @@ const FIELDS = {
   /** ID of the last n8n execution, and the number of tasks that it started with. */
   execution: text('execution'),
   batchSize: counter('tasks'),
+  /** The executions of all attempts that may still finish the task: see `records/lua/shared/openExecutions.lua`. */
+  workingExecutions: {
+    names: ['open_executions'],
+    decode: (stored: Stored): string[] => stored.open_executions?.match(/(?<=:)\S+/g) ?? [],
+  },
   /**
    * The deadline for the execution's next heartbeat. After it, the process that runs the execution is presumed dead.
    */
@@ -187,6 +192,8 @@ const FIELDS = {
   isStopped: flag('stop'),
   /** The task's execution issued the Cancel, so the stop of its parent does not reach it either. */
   isSpared: flag('spared'),
+  /** A Cancel has asked to end the attempts up to this fencing token: see `records/lua/shared/notDone.lua`. */
+  stoppedFence: number('stopped_fence'),
   /** LLM usage of all attempts. Undefined if the task made no LLM request and ran no node with untracked costs. */
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** The cost in `usage`, in billionths of a dollar. */

@@ -1,9 +1,11 @@
 import type { z } from 'zod/v4';
 
+import { chunksOf } from '../../base/core/chunks';
 import { readSettings } from '../../base/core/validation';
 import type { Delivery } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
 import { abandonReplay } from '../groups/reopen';
+import { ExecutionStops, type StopState, type WithStop } from '../tasks/cancel/stopRequests';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import { deadChildOf, trusted } from './deadChild';
 import {
@@ -13,14 +15,22 @@ import {
   readDeadLetter,
   readWholeDeadLetter,
 } from './deadLetter';
+import {
+  type DeadExecutions,
+  deadExecutionsOf,
+  namesExecutions,
+  stopOpenExecutions,
+} from './openExecutions';
 import { type ActControl, scanDeadLetters } from './scan';
-import { type LeftAlone, SourceFilter } from './sources';
+import { knownQueues, type LeftAlone, SourceFilter } from './sources';
 
 export type DiscardOptions = z.input<typeof selectionSchema>;
 
 export interface DiscardControl extends ActControl<Omit<Discarded, 'groups'>> {
   /** Called after the last `onDiscard`, before anything is removed. Throwing here aborts the discard. */
   beforeRemoval?(): void;
+  /** The execution that issues the discard, and its callers. They are not stopped. */
+  readonly spared?: readonly string[];
 }
 
 export interface Discarded extends LeftAlone {
@@ -32,9 +42,19 @@ export interface Discarded extends LeftAlone {
   readonly groups: Groups;
 }
 
+interface Selected {
+  readonly delivery: Delivery;
+  readonly executions: DeadExecutions | undefined;
+  ack(): void;
+}
+
+/** For how many dead letters stops are requested concurrently. */
+const CHUNK = 100;
+
 /**
  * Removes dead letters permanently. Each is first passed in full to `onDiscard`, which is the last chance to save it.
- * All are acked together at the end, so a discard that fails or is aborted removes nothing.
+ * All are acked together at the end, after their tasks' open executions have been asked to stop. A discard that fails
+ * or is aborted before then changes nothing.
  *
  * @param onDiscard also receives the raw message, for a backup. Not called for a dry run; throwing aborts the discard
  * @throws ValidationError for an invalid filter
@@ -45,13 +65,15 @@ export async function discardMessages(
   queue: DeadLetterQueue,
   options: DiscardOptions,
   onDiscard: (deadLetter: DeadLetter, message: Delivery) => void | Promise<void>,
-  { signal, onProgress, beforeRemoval }: DiscardControl = {},
-): Promise<Discarded> {
+  { signal, onProgress, beforeRemoval, spared = [] }: DiscardControl = {},
+): Promise<WithStop<Discarded>> {
   const { filter, limit = Infinity, dryRun } = readSettings(selectionSchema, options);
   const matches = matcher(filter);
   const sources = new SourceFilter(queue);
   const counts = new DeadLetterCounts();
-  const acks: (() => void)[] = [];
+  const selected: Selected[] = [];
+  const stops = new ExecutionStops(spared);
+  let stop: StopState | undefined;
   const progress = { looked_at: 0, matched: 0, discarded: 0 };
   await scanDeadLetters(queue, {
     signal,
@@ -65,17 +87,51 @@ export async function discardMessages(
       if (!dryRun) {
         await onDiscard(readWholeDeadLetter(delivery, summary), delivery);
         await endReopenedChild(queue, delivery, summary);
-        acks.push(ack);
+        selected.push({ delivery, ack, executions: deadExecutionsOf(summary) });
       }
       return progress.matched < limit;
     },
-    last() {
-      if (acks.length > 0) beforeRemoval?.();
-      for (const ack of acks) ack();
-      progress.discarded = acks.length;
+    async last() {
+      if (selected.length === 0) return;
+      beforeRemoval?.();
+      stop = await requestStops(queue, selected, stops);
+      for (const { ack } of selected) ack();
+      progress.discarded = selected.length;
     },
   });
-  return { ...progress, ...sources.report, groups: counts.groups };
+  stop ??= queue.withRedis && (await stops.confirmOrAssume(queue.withRedis));
+  return { ...progress, ...sources.report, ...(stop && { stop }), groups: counts.groups };
+}
+
+/** A discard needs no Redis, so a failure here only leads to a warning, and only if an execution may be affected. */
+async function requestStops(
+  queue: DeadLetterQueue,
+  selected: readonly Selected[],
+  stops: ExecutionStops,
+): Promise<'not_requested' | undefined> {
+  const { withRedis } = queue;
+  const queueIds = new Map((await knownQueues(queue)).map((one) => [one.queue, one.queueId]));
+  let state: 'not_requested' | undefined;
+  const request = async ({ delivery, executions }: Selected): Promise<void> => {
+    if (!executions) return;
+    const queueId = queueIds.get(executions.queue);
+    const isNamed = namesExecutions(executions);
+    if (withRedis && queueId !== undefined) {
+      try {
+        const own = isNamed
+          ? deadExecutionsOf(readDeadLetter(await trusted(withRedis, delivery)))
+          : executions;
+        if (own) await withRedis((redis) => stopOpenExecutions(redis, queueId, own, stops));
+        return;
+      } catch {
+        // Do not wait for Redis again for each of the remaining dead letters.
+        queueIds.clear();
+      }
+    }
+    if (isNamed) state = 'not_requested';
+  };
+  for (const chunk of chunksOf(selected, CHUNK)) await Promise.all(chunk.map(request));
+  return state;
 }
 
 /** An interrupted replay may have reopened a child. Without its dead letter, nothing else would end it. */

@@ -21,6 +21,7 @@ import { extendPayloads } from '../payloads/payloads';
 import { Window } from '../../base/rabbitmq/bulkPublishing';
 import type { WithRedis } from '../../base/redis/client';
 import { type Signer, signerOf } from '../../base/redis/signingKeys';
+import { ExecutionStops, type WithStop } from '../tasks/cancel/stopRequests';
 import { KnownTasks, type TaskQuestion } from '../tasks/lookup/knownTasks';
 import { markReplayed } from '../tasks/lookup/replayed';
 import { queuesBehind, readCurrentQueues, type RegisteredQueue } from '../queues/queues';
@@ -33,6 +34,7 @@ import {
   type DeadLetterSummary,
   readDeadLetter,
 } from './deadLetter';
+import { deadExecutionsOf, stopOpenExecutions } from './openExecutions';
 import { type ActControl, scanDeadLetters } from './scan';
 import { type LeftAlone, SourceFilter } from './sources';
 import { isSuperseded } from './superseded';
@@ -84,6 +86,8 @@ export type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
 export interface ReplayControl extends ActControl<Progress> {
   /** Called for each dead letter whose replay RabbitMQ has confirmed. */
   onReplayed?(deadLetter: DeadLetterSummary): void;
+  /** The execution that issues the replay, and its callers. They are not stopped. */
+  readonly spared?: readonly string[];
 }
 
 /**
@@ -91,7 +95,8 @@ export interface ReplayControl extends ActControl<Progress> {
  * confirmed the new message, so an interrupted replay loses nothing and can be run again. If the ack is lost, the dead
  * letter is replayed a second time, and the consumer recognises the duplicate.
  *
- * A child of an open group is reopened first, so that its parent waits for the result: see `groups/reopen.ts`.
+ * The task's open executions are stopped first. A child of an open group is also reopened, so that its parent waits
+ * for the result: see `groups/reopen.ts`.
  *
  * Two kinds of dead letter stay in the queue while the replay continues:
  * - The task has already succeeded, for example after a manual retry in n8n. The consumer would drop it as a duplicate.
@@ -109,7 +114,7 @@ export async function replay(
   withRedis: WithRedis,
   options: ReplayOptions,
   control: ReplayControl = {},
-): Promise<Replayed> {
+): Promise<WithStop<Replayed>> {
   const settings = readSettings(replaySchema, options);
   const { vhost } = queue.broker;
   const swarm = await withRedis(async (redis) => ({
@@ -152,6 +157,7 @@ class Replay {
     too_late: 0,
   };
   private readonly sourceFilter: SourceFilter;
+  private readonly stops: ExecutionStops;
   private superseded = 0;
   private nextAt = 0;
   private problem: string | null = null;
@@ -167,9 +173,10 @@ class Replay {
   ) {
     this.matches = matcher(settings.filter);
     this.sourceFilter = new SourceFilter(queue);
+    this.stops = new ExecutionStops(control.spared ?? []);
   }
 
-  async run(): Promise<Replayed> {
+  async run(): Promise<WithStop<Replayed>> {
     try {
       await scanDeadLetters(this.queue, {
         signal: this.control.signal,
@@ -195,7 +202,12 @@ class Replay {
       throw error;
     }
     const { batch, progress, problem, counts, superseded, sourceFilter } = this;
-    const notes = { ...sourceFilter.report, ...(superseded > 0 && { superseded }) };
+    const stop = await this.stops.confirmOrAssume(this.queue.withRedis);
+    const notes = {
+      ...sourceFilter.report,
+      ...(superseded > 0 && { superseded }),
+      ...(stop && { stop }),
+    };
     return { batch, ...progress, ...notes, problem, groups: counts.groups };
   }
 
@@ -260,6 +272,7 @@ class Replay {
       const wasSuperseded = await this.isSuperseded(delivery, summary);
       const claims = claimsIn(message.headers);
       await this.queue.withRedis((redis) => extendPayloads(redis, claims, PAYLOAD_MS));
+      await this.stopExecutions(summary);
       const publish = () => this.publisher.publish(signer.sign(message));
       const dead = deadChildOf(delivery, summary);
       if (!dead) await publish();
@@ -279,6 +292,13 @@ class Replay {
     } finally {
       this.control.onProgress?.(this.progress);
     }
+  }
+
+  private async stopExecutions(summary: DeadLetterSummary): Promise<void> {
+    const dead = deadExecutionsOf(summary);
+    const { queueId } = this.swarm.queues.get(summary.queue ?? '') ?? {};
+    if (!dead || queueId === undefined) return;
+    await this.queue.withRedis((redis) => stopOpenExecutions(redis, queueId, dead, this.stops));
   }
 
   /** The mark only changes what is displayed, so a failure to write it does not fail the replay. */

@@ -29,7 +29,7 @@ export interface DeadLetterVisitor extends Pick<ActControl<never>, 'signal'> {
   /**
    * Called after the last dead letter, while the messages can still be acked. Skipped if the scan fails or is aborted.
    */
-  last?(): void;
+  last?(): Promise<void> | void;
   /** Resolves when the visitor's pending asynchronous work has finished. */
   idle?(): Promise<void>;
 }
@@ -120,7 +120,7 @@ async function scanOnce(
       // so the order is only preserved if the whole queue is fetched and requeued.
       if (wantsMore) wantsMore = await visitor.onDeadLetter(delivery, ack);
     }
-    if (!signal?.aborted) visitor.last?.();
+    if (!signal?.aborted) await visitor.last?.();
     return 0;
   } catch (error) {
     throw lost ?? error;

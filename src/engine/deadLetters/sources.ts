@@ -11,7 +11,7 @@ type Servers = Pick<DeadLetterQueue, 'broker' | 'withRedis'>;
 const UNKNOWN = '(unknown)';
 
 /** Returns the registered queues, or none if Redis is unavailable, because dead letters must stay readable then. */
-const knownQueues = async ({ broker, withRedis }: Servers) =>
+export const knownQueues = async ({ broker, withRedis }: Servers) =>
   (withRedis &&
     (await withRedisIfFast(withRedis, (redis) => readCurrentQueues(redis, broker.vhost), 3000))) ??
   [];

@@ -17,7 +17,7 @@ import {
   cancelSwarm,
 } from '../../engine/tasks/cancel/cancelSwarm';
 import { cancelQueried } from '../../engine/tasks/cancel/cancelTask';
-import { ExecutionStops, type StopState } from '../../engine/tasks/cancel/stopRequests';
+import { ExecutionStops, type WithStop } from '../../engine/tasks/cancel/stopRequests';
 import { type Operator, queueRequest, type Report } from './operator';
 
 /** What happens to the executions of canceled tasks. */
@@ -31,8 +31,6 @@ export type Stop =
 export const NO_STOP: Stop = { kind: 'none' };
 
 export const END_EXECUTIONS: Stop = { kind: 'end_executions', spared: [] };
-
-export type WithStop<T> = T & { readonly stop?: StopState };
 
 /** Runs a cancellation, and waits until the executions that it stops have ended. */
 export async function stopping<T extends object>(

@@ -12,6 +12,7 @@ import {
   type Replayed,
   type ReplayOptions,
 } from '../../engine/deadLetters/replay';
+import type { WithStop } from '../../engine/tasks/cancel/stopRequests';
 import type { Operator, Report } from './operator';
 
 export interface DeadLetterTarget {
@@ -26,7 +27,7 @@ export function replayDeadLetters(
   { source, logAs }: DeadLetterTarget,
   options: ReplayOptions,
   control: ReplayControl = {},
-): Promise<Replayed> {
+): Promise<WithStop<Replayed>> {
   const { to, edit } = options;
   const request = { act: 'replay', ...logAs, to, edited: edit && Object.keys(edit) };
   return perform(operator, request, options, async (report) => {
@@ -51,7 +52,7 @@ export function discardDeadLetters(
   options: DiscardOptions,
   onDiscard: Parameters<typeof discardMessages>[2],
   control?: DiscardControl,
-): Promise<Discarded> {
+): Promise<WithStop<Discarded>> {
   return perform(operator, { act: 'discard', ...logAs }, options, async (report) => {
     const result = await discardMessages(source, options, onDiscard, control);
     report(result.discarded > 0, { discarded: result.discarded });

@@ -1,8 +1,8 @@
 import { cancelGroup } from '../../engine/tasks/cancel/cancelSwarm';
-import type { StopState } from '../../engine/tasks/cancel/stopRequests';
+import type { StopState, WithStop } from '../../engine/tasks/cancel/stopRequests';
 import { cancelWholeSwarm } from '../swarmTree/cancel';
 import type { Swarm } from '../swarmTree/swarm';
-import { END_EXECUTIONS, type Stop, stopping, type WithStop } from './cancel';
+import { END_EXECUTIONS, type Stop, stopping } from './cancel';
 import { type Operator, queueRequest } from './operator';
 
 /** Cancels a swarm that has not ended, and stops its executions. `group` is the ID under which it was found. */

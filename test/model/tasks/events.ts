@@ -529,6 +529,10 @@ const WEIGHTED = [
 
 export const events: fc.Arbitrary<Event> = fc.oneof(...WEIGHTED);
 
+export const eventsWithoutDataLoss = fc.oneof(
+  ...WEIGHTED.filter(({ arbitrary }) => arbitrary !== emptyRedis && arbitrary !== failOver),
+);
+
 const SENDING_OR_LOSING = [
   publish,
   cancel,

@@ -26,6 +26,7 @@ type Field =
   | 'retry_id'
   | 'attempts'
   | 'not_done'
+  | 'open_executions'
   | 'crashes'
   | 'released'
   | 'outcome'
@@ -43,7 +44,7 @@ type Field =
   | 'failed_steps';
 
 /** A task's record, as stored in its Redis hash. */
-export type Hash = Readonly<Partial<Record<Field, string>>>;
+export type Hash = Readonly<Partial<Record<Field, string | undefined>>>;
 
 /** The effect of one Lua script call on one task record. */
 interface Transition {
@@ -70,6 +71,8 @@ export class Invariants {
   /** The tasks that succeeded, as `<Redis key> <fingerprint prefix>`. */
   readonly done = new Set<string>();
   readonly canceled = new Set<string>();
+  /** The Redis keys whose current task was canceled with Stop Execution. */
+  readonly finallyCanceled = new Set<string>();
   /** The dead-letter IDs that have appeared in task records. */
   readonly deadLetterIds = new Set<string>();
   /**
@@ -118,6 +121,9 @@ export class Invariants {
       for (const invariant of [...brokenInvariants(transition), ...this.brokenStarts(transition)]) {
         this.violations.push(`${invariant}: ${JSON.stringify(transition)}`);
       }
+      if (beginsTask(transition)) this.finallyCanceled.delete(key);
+      if (this.finallyCanceled.has(key) && change.after.state !== 'canceled')
+        this.violations.push(`a stopped task stays canceled: ${JSON.stringify(transition)}`);
       this.taskKeys.add(key);
       if (beginsTask(transition)) this.tasksBegun.set(key, (this.tasksBegun.get(key) ?? 0) + 1);
       this.remember(key, change.after);
@@ -212,7 +218,12 @@ function brokenInvariants(transition: Transition): string[] {
   // Nor does it count if a run that has lost its lease rules out its own success.
   const barred = script === reportOutcomeScript.name &&
     after.not_done?.endsWith(` ${fence}`) && { not_done: after.not_done };
-  const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before, ...barred }, after);
+  // Any run may report that its execution has ended.
+  const closed = script === reportOutcomeScript.name && { open_executions: after.open_executions };
+  const isUnchanged = isSame(
+    { fingerprint: after.fingerprint, ...before, ...barred, ...closed },
+    after,
+  );
   const acquires = script === acquireLeaseScript.name;
   /** Whether the transition reuses an existing key for a new task. */
   const isNewTask = before.state !== undefined && beginsTask(transition);

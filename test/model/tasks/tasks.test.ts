@@ -13,7 +13,15 @@ import { CONTROLS, UNAVAILABLE } from '../shared/operator';
 import { makeRepeatable } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
 import { settled } from '../shared/simulatedProcess';
-import { LEASE_MS, PAUSE_MS, Simulation, WAIT_LIMIT_MS } from './simulation';
+import {
+  LEASE_MS,
+  PAUSE_MS,
+  SETTINGS,
+  type SimulatedRun,
+  Simulation,
+  WAIT_LIMIT_MS,
+} from './simulation';
+import { LATE_SUCCESSES, stopEvents, StopSimulation } from './stops';
 
 jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
@@ -61,6 +69,7 @@ async function expectEachTaskToEnd(
 test.each([
   ['each task ends exactly once', Simulation, events],
   ['Cancel applies to all earlier sends and to no later one', CancelSimulation, cancelEvents],
+  ['Stop Execution reaches all executions, and is final', StopSimulation, stopEvents],
   [
     'an attempt continues only its own task, and reuses no response twice',
     ContinuingSimulation,
@@ -127,6 +136,35 @@ test('an execution whose last node outputs only its error after the task timeout
     simulation,
   );
 });
+
+describe.each(LATE_SUCCESSES)(
+  'when an execution that has timed out %s during the next attempt,',
+  (_how, succeed) => {
+    test.each([
+      ['its task is done', false, false, 'done'],
+      ['a stopped task stays canceled', true, false, 'canceled'],
+      ['a task that was sent in place of the stopped one keeps running', true, true, 'running'],
+    ])('%s', async (_what, stops, resends, state) => {
+      const simulation = new StopSimulation(real, { ...SETTINGS, runsResends: true });
+      const play = async () => {
+        await simulation.take(0, 1);
+        await simulation.timeOutAndRetry();
+        if (stops) await simulation.stop('a');
+        expect(await simulation.requested()).toHaveLength(stops ? 2 : 0);
+        if (resends) {
+          simulation.pass(2000);
+          simulation.publish({ key: 'a', version: 0 }, 'again');
+          await simulation.take(1, 9);
+        }
+        await succeed(simulation, simulation.runs[0] as SimulatedRun);
+        await simulation.notify(true);
+        await makeAllCalls(simulation);
+        expect(await simulation.hashOf('a')).toMatchObject({ state });
+      };
+      await expectEachTaskToEnd(play, undefined, simulation);
+    });
+  },
+);
 
 describe.each(['queue', 'tenant'] as const)(
   'after Cancel All for its %s, a waiting task',

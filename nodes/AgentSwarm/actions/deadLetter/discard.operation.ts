@@ -1,5 +1,7 @@
 import { type DeadLetter, discardDeadLetters, readOriginal } from '../../../../src/internal';
+import { readCalls } from '../../../lib/executions/calls';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
+import { reportStop } from '../../stop';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
 
@@ -28,16 +30,25 @@ export const discardOperation = deadQueueOperation({
     };
     if (isRepeat(options)) return [];
     const deadLetters: DeadLetter[] = [];
-    const result = await discardDeadLetters(operator, target, options, async (shown, message) => {
+    const keepCopy: Parameters<typeof discardDeadLetters>[3] = async (shown, message) => {
       // Omit the original message from tool output: its callback URLs can contain tokens that an LLM must not see.
       // Stored payloads are not copied; they stay in Redis.
       const copy = isTool(context) ? shown : { ...shown, original: await readOriginal(message) };
       deadLetters.push(copy);
-    });
+    };
+    const control = { spared: (await readCalls(context)).executions };
+    const result = await discardDeadLetters(operator, target, options, keepCopy, control);
     mention(result);
     const { discarded, matched, groups, left_alone } = result;
     return [
-      { discarded, matched, ...(left_alone && { left_alone }), groups, dead_letters: deadLetters },
+      {
+        discarded,
+        matched,
+        ...(left_alone && { left_alone }),
+        ...reportStop(context, result.stop),
+        groups,
+        dead_letters: deadLetters,
+      },
     ];
   },
 });

@@ -3,11 +3,13 @@ import {
   replayDeadLetters,
   type ReplayOptions,
 } from '../../../../src/internal';
+import { readCalls } from '../../../lib/executions/calls';
 import { field } from '../../../lib/forms/fields';
 import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
 import { Reach } from '../../reach';
+import { reportStop } from '../../stop';
 import { unlessEmpty } from '../task/fields';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
@@ -69,7 +71,14 @@ export const replayOperation = deadQueueOperation({
       dryRun: item.options.dryRun,
     };
     if (isRepeat(request)) return [];
-    const { superseded, ...result } = await replayDeadLetters(operator, target, request);
+    const control = { spared: (await readCalls(context)).executions };
+    const { superseded, stop, ...counts } = await replayDeadLetters(
+      operator,
+      target,
+      request,
+      control,
+    );
+    const result = { ...counts, ...reportStop(context, stop) };
     mention(result);
     if (!superseded || !behaviourOf(context.getNode()).warnsOfSuperseded) return [result];
     hintOnce(context, describeSuperseded(superseded), 'warning');

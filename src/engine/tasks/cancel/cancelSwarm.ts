@@ -11,7 +11,7 @@ import { END_KEYS, RETRY_KEYS } from '../../../base/redis/scriptKeys';
 import { readTask } from '../../../base/redis/taskRecord';
 import { afterEnd } from '../outcomes/afterEnd';
 import { REMEMBER_CANCELED_MS } from './store';
-import type { ExecutionStops } from './stopRequests';
+import { type ExecutionStops, STOP_ARGS, STOP_KEYS, stopInputs } from './stopRequests';
 
 /*
  * Cancellation walks down a swarm: from a task to the groups that it fanned out, and from each group to the children
@@ -32,7 +32,7 @@ export interface Canceled {
 export interface CancelOptions {
   /** Whether to abort the in-flight LLM requests of the canceled tasks, and reject further requests. */
   readonly stop: boolean;
-  /** If set, the executions of the canceled tasks are ended too. */
+  /** If set, the executions of the canceled tasks are ended too, and no late success replaces the cancellation. */
   readonly executions?: ExecutionStops | undefined;
   /** Decides which later messages are resends. It does not apply to descendants. */
   readonly date?: CancelDate | undefined;
@@ -131,30 +131,27 @@ async function cancelTree(
   which: 'known' | 'also if unknown' | { readonly fence: number },
 ): Promise<Canceled | undefined> {
   const { keys } = redis;
-  const [reply, membership, childGroups, execution] = await cancelTaskScript.run(
+  const stop = stopInputs(redis, { queueId, key }, options.executions);
+  const [reply, membership, childGroups, awaited] = await cancelTaskScript.run(
     redis,
     {
-      task: keys.task(queueId, key),
+      ...stop.keys,
       pendingOutcomes: keys.pendingOutcomes(queueId),
-      stopStates: keys.stopStates(queueId, key),
-      dueStops: keys.dueStops(queueId),
       ...keys.ends(queueId),
       ...keys.retrySets(queueId),
     },
     {
-      ttlMs: REMEMBER_CANCELED_MS,
+      ...stop.args,
       outcomes: keys.outcomes(queueId),
-      taskKey: key,
       stops: options.stop ? keys.stops(queueId) : undefined,
       endsExecution: options.executions !== undefined,
-      spared: ` ${options.executions?.spared.join(' ') ?? ''} `,
       skipsUnknown: which === 'known',
       date: date && JSON.stringify(date),
       waitingFence: typeof which === 'object' ? which.fence : undefined,
     },
   );
   if (reply === 'skipped') return undefined;
-  if (execution) options.executions?.add({ queueId, key }, execution);
+  options.executions?.add({ queueId, key }, awaited);
   const groups = await readChildGroups(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
   if (reply === 'canceled' || reply === 'already') {
@@ -175,25 +172,21 @@ type Reply =
       kind: Canceled['state'] | 'already',
       membership: string,
       childGroups: string,
-      execution?: string,
+      awaited: string[],
     ];
 
 const cancelTaskScript = luaScript(__dirname, 'cancelTask', {
   keys: {
-    task: lua.key,
+    ...STOP_KEYS,
     pendingOutcomes: lua.key,
-    stopStates: lua.key,
-    dueStops: lua.key,
     ...END_KEYS,
     ...RETRY_KEYS,
   },
   args: {
-    ttlMs: lua.number,
+    ...STOP_ARGS,
     outcomes: lua.text,
-    taskKey: lua.text,
     stops: lua.optional(lua.text),
     endsExecution: lua.flag,
-    spared: lua.text,
     skipsUnknown: lua.flag,
     date: lua.optional(lua.text),
     waitingFence: lua.optional(lua.numeral),

@@ -5,8 +5,8 @@ import { locateUnder } from '../lookup/locate';
 import { type Canceled, type CancelOptions, cancelSwarm } from './cancelSwarm';
 
 /**
- * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
- * progress is not interrupted, but its outcome is ignored unless it succeeds.
+ * Cancels a task and all its descendants. Its current and future deliveries are acked without running. Without
+ * `options.executions`, an execution in progress is not interrupted, and its outcome is ignored unless it succeeds.
  *
  * Unless `task.scope` restricts it, the task's key can also identify:
  *

@@ -5,22 +5,25 @@ import { sleep } from '../../../base/core/timers';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RunHost } from '../../../base/domain/host';
 import type { TaskName } from '../../../base/domain/task';
-import type { RedisClient } from '../../../base/redis/client';
+import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { DueSet, type DueSetOptions } from '../../../base/redis/dueSet';
-import { readTask } from '../../../base/redis/taskRecord';
+import { lua } from '../../../base/redis/scriptTypes';
+import { readTask, type TaskRecord } from '../../../base/redis/taskRecord';
 import { REMEMBER_CANCELED_MS } from './store';
 
 /*
- * Ends the executions of canceled tasks. Only n8n's main process can do that, so `cancelTask.lua` stores a request, a
- * trigger of the queue carries it out, and Cancel waits for the answer. The request is not part of the task's record,
- * which a resend may replace at once.
+ * Ends executions for Cancel, Replay and Discard. Only n8n's main process can do that, so `requestStop.lua` stores a
+ * request, a trigger of the queue carries it out, and the action waits for the answer. The request is not part of the
+ * task's record, which a resend or replay may replace at once.
  */
 
-/** In order of precedence, for a Cancel that reaches several executions. */
+/** In order of precedence, for an action that reaches several executions. */
 const STATES = [
+  /** Discard could not store its requests. */
+  'not_requested',
   /** No trigger has stopped the execution yet. */
   'requested',
-  /** The execution continues, because it is a batch with unfinished tasks. */
+  /** The execution continues, because it is a batch that other tasks still need. */
   'shared',
   'stopped',
   /** The execution had already ended. */
@@ -29,7 +32,11 @@ const STATES = [
 
 export type StopState = (typeof STATES)[number];
 
+export type WithStop<T> = T & { readonly stop?: StopState };
+
 export const STOP_WARNINGS: Readonly<Partial<Record<StopState, string>>> = {
+  not_requested:
+    'Executions that had timed out or were waiting may continue, because Redis is not available or does not know their queue. Stop them in n8n.',
   requested:
     'No trigger has confirmed the stop, so the execution may continue. Publish its workflow, or stop the execution in n8n.',
   shared: 'The execution continues, because its batch has other tasks. Cancel them too to stop it.',
@@ -46,15 +53,15 @@ const readState = async (redis: RedisClient, { queueId, key }: TaskName, executi
     client.hget(redis.keys.stopStates(queueId, key), execution),
   )) as StopState | null;
 
-/** The stops that one Cancel has requested. */
+/** The stops that one action has requested. */
 export class ExecutionStops {
   private readonly requests: [TaskName, execution: string][] = [];
 
-  /** @param spared the execution that issues the Cancel, and its callers */
+  /** @param spared the execution that issues the action, and its callers */
   constructor(readonly spared: readonly string[]) {}
 
-  add(task: TaskName, execution: string): void {
-    this.requests.push([task, execution]);
+  add(task: TaskName, executions: readonly string[]): void {
+    for (const execution of new Set(executions)) this.requests.push([task, execution]);
   }
 
   /** Waits a few seconds for the triggers. Returns undefined if there was no execution to stop. */
@@ -67,7 +74,30 @@ export class ExecutionStops {
     const states = await Promise.all(this.requests.map((request) => readState(redis, ...request)));
     return STATES.find((state) => states.includes(state));
   }
+
+  /** Like `confirm`, for an action that must not fail any more. */
+  async confirmOrAssume(withRedis: WithRedis): Promise<StopState | undefined> {
+    if (this.requests.length === 0) return undefined;
+    return await withRedis((redis) => this.confirm(redis)).catch(() => 'requested' as const);
+  }
 }
+
+/** The keys and arguments of a script that includes `requestStop.lua`. */
+export const STOP_KEYS = { task: lua.key, stopStates: lua.key, dueStops: lua.key };
+export const STOP_ARGS = { taskKey: lua.text, ttlMs: lua.number, spared: lua.text };
+
+export const stopInputs = (
+  { keys }: RedisClient,
+  { queueId, key }: TaskName,
+  stops: ExecutionStops | undefined,
+) => ({
+  keys: {
+    task: keys.task(queueId, key),
+    stopStates: keys.stopStates(queueId, key),
+    dueStops: keys.dueStops(queueId),
+  },
+  args: { taskKey: key, ttlMs: REMEMBER_CANCELED_MS, spared: ` ${stops?.spared.join(' ') ?? ''} ` },
+});
 
 /** Returns whether an execution must end: it was stopped for one of its tasks, and no other task still needs it. */
 export async function mustEnd(
@@ -78,12 +108,17 @@ export async function mustEnd(
   const states = await Promise.all(tasks.map((task) => readState(redis, task, execution)));
   const others = tasks.filter((_task, at) => states[at] === null);
   if (others.length === tasks.length) return false;
-  const records = await Promise.all(
-    others.map((task) => readTask(redis, task, 'endedAt', 'execution')),
-  );
-  return records.every(
-    (record) => record.endedAt !== undefined || (record.execution ?? execution) !== execution,
-  );
+  const records = await Promise.all(others.map((task) => readTask(redis, task, ...NEED_FIELDS)));
+  return !records.some((record) => needs(record, execution));
+}
+
+const NEED_FIELDS = ['state', 'endedAt', 'execution', 'workingExecutions'] as const;
+
+/** A task needs its current execution, and also one that has timed out, because that may still succeed. */
+function needs(task: TaskRecord<(typeof NEED_FIELDS)[number]>, execution: string): boolean {
+  if (task.state === 'done' || task.state === 'canceled') return false;
+  const isCurrent = task.endedAt === undefined && (task.execution ?? execution) === execution;
+  return isCurrent || task.workingExecutions.includes(execution);
 }
 
 interface StopsOptions {

@@ -9,7 +9,7 @@ import { lua } from '../../../base/redis/scriptTypes';
 import type { ExecutionEnd } from '../../../base/domain/outcome';
 import type { LiveToken } from '../../../base/domain/task';
 import { InPlaceWait } from './inPlaceWait';
-import { addFailedSteps, reportExecutionEnd } from '../outcomes/reportOutcome';
+import { addFailedSteps, reportExecutionEnd, staysOpen } from '../outcomes/reportOutcome';
 
 export interface FollowedExecution {
   /**
@@ -133,7 +133,10 @@ async function recordEnd(
   if (end.kind === 'failed' && tokens.length > 1) {
     await batchWithFallback(tokens, async (some) => {
       const fences = some.map(({ fence }) => fence);
-      await endIdleExecutionScript.run(redis, keysOf(redis, some), { fences });
+      await endIdleExecutionScript.run(redis, keysOf(redis, some), {
+        fences,
+        staysOpen: staysOpen(end),
+      });
     });
     await Promise.all(tokens.map((token) => addFailedSteps(redis, token, end)));
   } else {
@@ -195,7 +198,7 @@ export const beginExecutionScript = luaScript(__dirname, 'beginExecution', {
 
 const endIdleExecutionScript = luaScript(__dirname, 'endIdleExecution', {
   keys: { tasks: lua.list(lua.key) },
-  args: { fences: lua.list(lua.numeral) },
+  args: { staysOpen: lua.flag, fences: lua.list(lua.numeral) },
   each: true,
 });
 

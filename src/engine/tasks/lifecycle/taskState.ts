@@ -29,7 +29,7 @@ import type { ListWriter } from '../lists/listWriter';
 /*
  * A task becomes `running` when it is leased. It can then move to `retrying` or `waiting` (at a Wait node) and back. It
  * ends as `done`, `dead_lettered` or `canceled`. A dead-lettered or canceled task can still become `done` if its
- * execution succeeds later.
+ * execution succeeds later, unless the Cancel asked to end that execution.
  *
  * Retrying or dead-lettering a task takes four steps:
  * 1. Record the new message in Redis.
@@ -163,7 +163,7 @@ export class TaskStateStore {
    * Marks a task as done, and returns `recorded`. Any other return value says why the task was not marked:
    * - `other`: a different task has reused the key.
    * - `outcome_pending`: a node has reported another outcome, such as a failure, which the caller must apply instead.
-   * - `outcome_settled`: another outcome was already applied, or the execution skipped the task.
+   * - `outcome_settled`: another outcome was already applied, or the execution skipped the task or was stopped.
    */
   async finish(task: Task, lease: Lease, by: TaskOutcomeKind): Promise<Finished> {
     const result = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));

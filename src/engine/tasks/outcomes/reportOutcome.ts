@@ -9,6 +9,7 @@ import {
   type ExecutionEnd,
   plainResult,
   parseOutcome,
+  type RunEnd,
   serializeOutcome,
   type TaskOutcome,
 } from '../../../base/domain/outcome';
@@ -277,6 +278,7 @@ export async function recordOutcome(
       outcomes: keys.outcomes(queueId),
       ttlMs: REMEMBER_MS,
       hasSucceeded: outcome.kind === 'ended' && outcome.end.kind === 'succeeded',
+      staysOpen: outcome.kind === 'ended' && staysOpen(outcome.end),
       laterResult: outcome.kind === 'complete' ? laterResult(outcome, data) : undefined,
       deletesResponses,
       isFinal,
@@ -295,6 +297,10 @@ export async function recordOutcome(
   });
   return reply;
 }
+
+/** Whether an execution can continue after it has reported this end. */
+export const staysOpen = (end: RunEnd): boolean =>
+  end.kind === 'waiting' || (end.kind === 'failed' && end.error.name === 'TaskTimeout');
 
 function serializeOutput(output: StoredResult): string {
   return output.result === undefined ? 'none' : JSON.stringify(output);
@@ -346,6 +352,7 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
     outcomes: lua.text,
     ttlMs: lua.number,
     hasSucceeded: lua.flag,
+    staysOpen: lua.optional(lua.flag),
     laterResult: lua.optional(lua.text),
     deletesResponses: lua.optional(lua.flag),
     isFinal: lua.optional(lua.flag),

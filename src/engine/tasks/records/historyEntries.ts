@@ -48,6 +48,8 @@ export const isWait = (entry: Attempt | undefined): boolean =>
   entry?.counts === false && entry.error === 'waits at a Wait node';
 export const isCrash = ({ counts, error }: Attempt): boolean =>
   counts === false && error === 'its process vanished';
+export const isTimeout = ({ error }: Attempt): boolean =>
+  /^the execution (?:neither ended nor reported an outcome|did not end) within /.test(error);
 export const isCut = ({ counts, error }: Attempt): boolean =>
   counts === false && error === 'earlier entries were deleted';
 /** Recognises the entry that is written when a dead-lettered task's execution succeeds after all. */

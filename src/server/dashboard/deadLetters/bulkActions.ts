@@ -4,6 +4,7 @@ import { formatError } from '../../../base/core/errors';
 import { setNewest } from '../../../base/core/maps';
 import { browse, type DeadLetterFilter } from '../../../engine/deadLetters/browse';
 import type { DeadLetterQueue, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
+import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
 import { discardDeadLetters, replayDeadLetters } from '../../../operations/actions/deadLetters';
 import type { Operator } from '../../../operations/actions/operator';
 import type { Selection } from './selection';
@@ -115,7 +116,11 @@ export class BulkActions {
       (result) => {
         action.progress = result;
         action.end = control.signal.aborted ? 'Stopped' : 'Done';
-        action.problem = ('problem' in result && result.problem) || undefined;
+        const problems = [
+          'problem' in result && result.problem,
+          result.stop && STOP_WARNINGS[result.stop],
+        ];
+        action.problem = problems.filter(Boolean).join(' ') || undefined;
         this.print({ act: `${kind} ended`, by, queue, end: action.end, ...result });
       },
       (error: unknown) => {

@@ -7,7 +7,7 @@ import { counted, figure } from '../../../base/core/format';
 import { setNewest } from '../../../base/core/maps';
 import { currentTime } from '../../../base/core/time';
 import type { CanceledByName } from '../../../engine/tasks/cancel/cancelByName';
-import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
+import { STOP_WARNINGS, type WithStop } from '../../../engine/tasks/cancel/stopRequests';
 import {
   cancelOneTask,
   cancelTasks,
@@ -15,7 +15,6 @@ import {
   NO_STOP,
   outlastTimestamps,
   type Stop,
-  type WithStop,
 } from '../../../operations/actions/cancel';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, type FormFields, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
@@ -70,13 +69,17 @@ export function cancelNotice({
       text: 'The cancellation is pending. No trigger has received such a task. If one has been sent, it will not run. A ref counts only with Key Type set to Ref.',
     };
   const warning = stop && STOP_WARNINGS[stop];
+  const effects = [
+    canceledGroups && ', and its subtasks were canceled',
+    stop === 'stopped' && ', and its execution was stopped',
+  ].filter(Boolean);
   const text =
     state === 'canceled'
       ? 'The task was canceled.'
-      : `The task had already ended${canceledGroups ? ', and its subtasks were canceled' : ''}. If it has been sent again, that task will not run.`;
+      : `The task had already ended${effects.join('')}. If it has been sent again, that task will not run.`;
   return {
     text: warning ? `${text} ${warning}` : text,
-    isWarning: warning !== undefined || (state !== 'canceled' && !canceledGroups),
+    isWarning: warning !== undefined || (state !== 'canceled' && effects.length === 0),
   };
 }
 

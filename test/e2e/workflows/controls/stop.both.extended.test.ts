@@ -11,7 +11,7 @@ const world = useSharedN8n({
       key.endsWith('/hold') ? new Promise((resolve) => held.set(key, resolve)) : 200,
   },
 });
-const { node, line, cli, send, reaches, runs } = world;
+const { node, line, hook, cli, send, reaches, runs } = world;
 const { settings, step, seen, approve, start, expectStopped, expectNoLateEffects, cancel } =
   stoppableTasks(world);
 
@@ -75,6 +75,78 @@ test('a suspended batch is stopped with its last task', async () => {
   await expectStopped(queue, workflows);
 });
 
+/** Starts a task that asks for an approval, and waits until it is dead-lettered with `wait_timeout`. */
+async function waitTooLong(queue: string, isNested = false) {
+  const workflows = await start(queue, [step(queue, 'ask'), node.wait()], isNested, {
+    maxWaitHours: 0.001,
+  });
+  await world.plain.waitForDepth(`${queue}.dead`, 1);
+  return workflows;
+}
+
+const onDeadLetters = (operation: string, queue: string) =>
+  node.task(operation, operation, { resource: 'deadLetter', queue, deadLetters: 'all' });
+
+test.each([
+  ['replay', false],
+  ['discard', true],
+])(
+  'after Dead Letter: %s, the links of an approval that timed out do nothing (sub-workflow: %s)',
+  async (operation, isNested) => {
+    const queue = `${operation}-approval`;
+    await waitTooLong(queue, isNested);
+    const act = await hook(operation, onDeadLetters(operation, queue));
+    expect(await act()).toMatchObject({ matched: 1, stop: 'stopped' });
+    expect(await approve(queue)).toBe(409);
+  },
+);
+
+test('an approval that comes after its timeout still counts', async () => {
+  const queue = 'own-late';
+  await waitTooLong(queue);
+  await approve(queue);
+  await reaches(queue, 'a', 'done');
+  expect(runs(`${queue}/mail`)).toBe(1);
+});
+
+test('an execution that discards its own dead letter after a wait runs to its end', async () => {
+  const queue = 'own-discard';
+  const nodes = [step(queue, 'ask'), node.wait(), onDeadLetters('discard', queue)];
+  const [workflowId] = await start(queue, nodes, false, { maxWaitHours: 0.001 });
+  await world.plain.waitForDepth(`${queue}.dead`, 1);
+  await approve(queue);
+  await world.n8n.api.recorded(1, { workflowId, status: 'success' });
+  expect(runs(`${queue}/mail`)).toBe(1);
+});
+
+/** Unpublishes a workflow, and waits until its trigger no longer hears of stops. */
+async function unpublish(workflow: string, queue: string) {
+  await world.n8n.api.deactivate(workflow);
+  await world.plain.waitForConsumers(queue, 0);
+  await eventually(async () =>
+    expect(
+      await world.keys.client.pubsub('CHANNELS', `${world.keys.prefix}*|${queue}}:due-stops`),
+    ).toHaveLength(0),
+  );
+}
+
+test.each([
+  ['its workflow', false],
+  ['a sub-workflow', true],
+])(
+  'an approval in %s starts no further node after a stop that no trigger has carried out',
+  async (_where, isNested) => {
+    const queue = `down-${isNested}`;
+    const workflows = await waitTooLong(queue, isNested);
+    await unpublish(workflows[0] ?? '', queue);
+    const discard = await hook(queue, onDeadLetters('discard', queue));
+    expect(await discard()).toMatchObject({ discarded: 1, stop: 'requested' });
+    await approve(queue);
+    await world.n8n.api.executionEnd((await seen(`${queue}/ask`)).id);
+    expect(runs(`${queue}/mail`)).toBe(0);
+  },
+);
+
 test('a stop is reported as unconfirmed while the workflow is unpublished, and takes effect when it is published', async () => {
   const queue = 'unpublished';
   const workflow = await line(
@@ -84,13 +156,7 @@ test('a stop is reported as unconfirmed while the workflow is unpublished, and t
   );
   await send(queue, 'a');
   await reaches(queue, 'a', 'waiting');
-  await world.n8n.api.deactivate(workflow.id);
-  await world.plain.waitForConsumers(queue, 0);
-  await eventually(async () =>
-    expect(
-      await world.keys.client.pubsub('CHANNELS', `${world.keys.prefix}*|${queue}}:due-stops`),
-    ).toHaveLength(0),
-  );
+  await unpublish(workflow.id, queue);
   expect(await cli('task', 'a', '--queue', queue, '--stop')).toMatchObject({
     code: 1,
     error: expect.stringContaining('No trigger has confirmed'),

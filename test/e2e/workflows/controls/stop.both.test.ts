@@ -45,6 +45,24 @@ describe.each([
   });
 });
 
+test('a task that is stopped during its second attempt stays canceled, and the attempt that timed out sends no mail', async () => {
+  const queue = 'timed-out';
+  const hold = {
+    ...step(queue, 'hold'),
+    parameters: step(`${queue}/{{ $json.swarm.attempt }}`, 'hold').parameters,
+  };
+  const [workflowId] = await start(queue, [hold], false, { taskTimeoutMinutes: 0.1 });
+  await seen(`${queue}/2/hold`);
+  const stopped = await cli('task', 'a', '--queue', queue, '--stop');
+  for (const attempt of [1, 2]) held.get(`${queue}/${attempt}/hold`)?.(200);
+  expect(stopped).toMatchObject({ code: 0, error: '' });
+  await world.n8n.api.recorded(2, { workflowId, status: 'canceled' });
+  expect(runs(`${queue}/mail`)).toBe(0);
+  expect((await cli('task', 'a', '--queue', queue)).out).toMatch(
+    /: canceled \(failed [^]* canceled\n$/,
+  );
+});
+
 test('a failure starts the error workflow, and none of the stops above has started it or sent its mail', async () => {
   await expectNoLateEffects();
 });

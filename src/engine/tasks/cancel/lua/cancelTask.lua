@@ -3,8 +3,7 @@
 -- ARG.ttlMs: TTL of the canceled record
 -- ARG.outcomes: the `Keys.outcomes` channel
 -- ARG.stops: the `Keys.stops` channel, to abort the task's LLM requests too
--- ARG.endsExecution: also ask the triggers to stop the task's execution (see cancel/stopRequests.ts)
--- ARG.spared: the executions that must not be stopped, each between spaces
+-- ARG.endsExecution: also stop the task's executions, and refuse a success that they report before they have stopped
 -- ARG.skipsUnknown: do nothing if the task has no record
 -- ARG.date: the `CancelDate` as JSON, if any
 -- ARG.waitingFence: do nothing unless the task has this fencing token, and waits for an attempt or its execution
@@ -12,39 +11,43 @@
 --   1. `canceled`, `already` (canceled before), `done`, `dead_lettered` or `skipped`
 --   2. the task's group membership ('' for none, or if the task is done or dead-lettered)
 --   3. the groups that the task fanned out
---   4. the execution whose stop the caller should wait for, if any
+--   4. the executions whose stop the caller should wait for
 -- include engine/tasks/records/countEnd
 -- include engine/tasks/records/cancelRecord
 -- include base/redis/fields
+-- include engine/tasks/records/openExecutions
 -- include engine/tasks/records/publishOutcome
+-- include engine/tasks/cancel/requestStop
 local task = read_fields(KEY.task, 'state', 'outcome', 'group', 'owner', 'child_groups', 'retry_id', 'fence', 'execution',
-  'spared', 'reason')
+  'spared', 'reason', 'open_executions', 'stopped_fence')
 local state, group, groups = task.state, task.group or '', task.child_groups or ''
 if not state and ARG.skipsUnknown then return {'skipped'} end
 local is_waiting = state == 'retrying' or state == 'running' and not task.execution and not task.outcome
 if ARG.waitingFence and not (is_waiting and task.fence == ARG.waitingFence) then return {'skipped'} end
-if state == 'done' or state == 'running' and task.outcome == 'complete' then return {'done', '', groups} end
-
-local function request_stop()
-  local known = redis.call('HGET', KEY.stopStates, task.execution)
-  if known == 'stopped' or known == 'ended' then return end
-  redis.call('HSET', KEY.stopStates, task.execution, 'requested')
-  redis.call('ZADD', KEY.dueStops, int(now_ms), cjson.encode({ARG.taskKey, task.execution}))
-  extend_ttl(KEY.stopStates, ARG.ttlMs)
-  extend_ttl(KEY.dueStops, ARG.ttlMs)
-  redis.call('PUBLISH', KEY.dueStops, '')
+local is_done = state == 'done' or state == 'running' and task.outcome == 'complete'
+local awaited, spares_latest = {}, task.spared
+if ARG.endsExecution then
+  for _, execution in open_executions_of(task) do
+    if not is_spared(execution) and request_stop(execution) then awaited[#awaited + 1] = execution end
+  end
 end
+if is_done then return {'done', '', groups, awaited} end
 
-local is_spared, awaited = task.spared, nil
-if ARG.endsExecution and task.execution then
-  is_spared = string.find(ARG.spared, ' ' .. task.execution .. ' ', 1, true)
-  if is_spared then redis.call('HSET', KEY.task, 'spared', 1) else request_stop() end
-  -- The execution of a failed attempt has normally ended. It lives on only after a timeout or a reported failure.
-  local has_failed = state == 'retrying' or state == 'dead_lettered' and task.reason ~= 'wait_timeout'
-  if not is_spared and not has_failed then awaited = task.execution end
+if ARG.endsExecution and task.fence then
+  spares_latest = task.execution and is_spared(task.execution)
+  if spares_latest then
+    redis.call('HSET', KEY.task, 'spared', 1)
+  elseif task.execution then
+    -- The latest execution need not be listed as open: it may just have ended, or an earlier release started it.
+    request_stop(task.execution)
+    local has_failed = state == 'retrying' or state == 'dead_lettered' and task.reason ~= 'wait_timeout'
+    if not has_failed then awaited[#awaited + 1] = task.execution end
+  end
+  local stopped_fence = tonumber(task.fence) - (spares_latest and 1 or 0)
+  redis.call('HSET', KEY.task, 'stopped_fence', int(math.max(stopped_fence, tonumber(task.stopped_fence) or 0)))
 end
 if state == 'dead_lettered' then return {state, '', groups, awaited} end
-if ARG.stops and not is_spared then
+if ARG.stops and not spares_latest then
   redis.call('HSET', KEY.task, 'stop', 1)
   redis.call('PUBLISH', ARG.stops, ARG.taskKey)
 end

@@ -8,15 +8,18 @@
 -- include base/redis/fingerprint
 -- include base/redis/lease
 -- include engine/tasks/records/notDone
+-- include engine/tasks/records/openExecutions
 local replies = {}
 for i, key in ipairs(KEY.tasks) do
   local token = ARG.tokens[i]
-  local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier')
+  local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier',
+    'open_executions')
   if not task.state then
     replies[i] = 1
   elseif task.state == 'running' and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
     lengthen_lease(key, task, ARG.leaseMs)
-    redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms))
+    redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms),
+      'open_executions', with_execution(task, token.fence, ARG.execution))
     redis.call('HDEL', key, 'idle', 'released')
     record_heartbeat(key, ARG.leaseMs)
     replies[i] = (task.history or task.earlier) and 2 or 1

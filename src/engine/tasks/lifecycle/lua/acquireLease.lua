@@ -75,7 +75,7 @@ local function read_task(key)
     -- Its end
     'ended', 'canceled_at', 'canceled_by', 'resendable',
     -- The earlier and the next tasks with this key
-    'past', 'copied', 'not_done', 'ahead', 'ahead_sent', 'ahead_until', 'call',
+    'past', 'copied', 'not_done', 'open_executions', 'stopped_fence', 'ahead', 'ahead_sent', 'ahead_until', 'call',
     -- The response cache and the conversation
     'answers', 'conversation', 'withdrawn')
   task.crashes = tonumber(task.crashes) or 0
@@ -120,7 +120,7 @@ end
 local function when_other_task(key, delivery, task, is_replay)
   local is_anonymous = not task.fingerprint
   local order, detail = order_of(key, delivery, task)
-  if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay, delivery.has_backlog)) end
+  if order == 'next' then return begin(key, delivery, start_next(key, task, delivery, is_replay)) end
   -- A task canceled before its first delivery has no task ID, tenant or title yet. Copy them from this message.
   if is_anonymous and task.fingerprint and description_of(delivery) then
     redis.call('HSET', key, description_of(delivery))
@@ -170,7 +170,7 @@ local function when_delayed(key, delivery, task)
 end
 
 local function when_dead_lettered(key, delivery, task, is_replay)
-  if is_replay then return begin(key, delivery, start_next(key, task, true)) end
+  if is_replay then return begin(key, delivery, start_next(key, task, delivery, true)) end
   -- Republish the dead letter if RabbitMQ never confirmed it. Two kinds of delivery cause this:
   -- - The failed message (`from`) is redelivered. This is the normal case.
   -- - An unknown retry message arrives after Redis has lost data. The failed message may already be acked, so it may

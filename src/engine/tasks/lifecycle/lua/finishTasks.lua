@@ -11,8 +11,8 @@
 --   - `other`: the key has been reused by a task with different content
 --   - `outcome_pending`: a node has reported another outcome, such as a failure. The caller must apply that outcome
 --     instead of the success
---   - `outcome_settled`: the success is ignored, because another outcome was already applied or the execution skipped
---     the task
+--   - `outcome_settled`: the success is ignored, because another outcome was already applied, the execution skipped
+--     the task, or a Cancel has asked to end the execution
 -- include base/redis/endTask
 -- include base/redis/fingerprint
 -- include engine/tasks/records/history
@@ -23,7 +23,7 @@ local replies, at = {}, ARG.finishes
 for i, key in ipairs(KEY.tasks) do
   local fence, fingerprint, is_end, message_id = ARGV[at], ARGV[at + 1], ARGV[at + 2] == 'ended', ARGV[at + 3]
   at = at + 4
-  local task = read_for_end(key, 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'output')
+  local task = read_for_end(key, 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'output', 'stopped_fence')
   local outcome = task.outcome
   local is_other = is_other_content(task, fingerprint)
   if is_other and is_end and is_not_done(task, fence) then
@@ -40,7 +40,7 @@ for i, key in ipairs(KEY.tasks) do
     replies[i] = 'already'
   elseif is_end and task.state == 'running' and task.fence == fence and outcome and outcome ~= 'complete' and outcome ~= 'ended' then
     replies[i] = 'outcome_pending'
-  elseif is_end and outcome ~= 'complete' and is_not_done(task, fence) then
+  elseif is_stopped(task, fence) or is_end and outcome ~= 'complete' and is_not_done(task, fence) then
     replies[i] = 'outcome_settled'
   else
     if not task.state then redis.call('HSET', key, 'fence', fence, 'id', message_id) end

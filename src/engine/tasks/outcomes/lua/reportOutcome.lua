@@ -3,6 +3,7 @@
 -- - `complete` is accepted even from a run that has lost the lease. The first explicit result is stored even if the
 --   task is already done (see `shared/result.lua`).
 -- - `complete` is refused from a run that has reported a final outcome.
+-- - No success is accepted from a run that a Cancel has asked to end.
 -- - Other explicit outcomes need the current fencing token, and the first one wins.
 -- - An explicit outcome takes precedence over the end of the execution.
 -- - An execution that succeeds after losing the lease counts as `complete`, with three exceptions:
@@ -17,6 +18,7 @@
 -- ARG.outcomes: the `Keys.outcomes` channel
 -- ARG.ttlMs: minimum TTL of a finished record
 -- ARG.hasSucceeded: whether the execution succeeded
+-- ARG.staysOpen: the execution has only been suspended, or has timed out
 -- ARG.laterResult: the result to store if the task is already complete
 -- ARG.deletesResponses: delete the task's cached LLM responses when the outcome is recorded
 -- ARG.isFinal: the run may not replace this outcome with `complete`
@@ -34,12 +36,16 @@
 -- include base/redis/fingerprint
 -- include engine/tasks/records/history
 -- include engine/tasks/records/notDone
+-- include engine/tasks/records/openExecutions
 -- include engine/tasks/records/publishOutcome
 -- include engine/tasks/records/result
 local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
-  'answers', 'retry_id', 'occupied', 'result_source')
+  'answers', 'retry_id', 'occupied', 'result_source', 'open_executions', 'stopped_fence')
 local state, group = task.state or '', task.group or ''
+if ARG.outcome == 'ended' then mark_execution(KEY.task, task, ARG.fence, ARG.staysOpen and WORKING) end
 if is_other_content(task, ARG.fingerprint) then return {'other', state} end
+-- This is not an error, which would fail the other tasks of a batch.
+if ARG.outcome == 'complete' and is_stopped(task, ARG.fence) then return {'already', 'canceled'} end
 if ARG.outcome == 'complete' and is_not_done(task, FINAL .. ARG.fence) then return {'interrupted', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == ARG.fence
 -- A task has the failed steps of the run that completed it. That run may add more: see `addFailedSteps.lua`.
@@ -54,12 +60,13 @@ if ARG.outcome == 'ended' and task.occupied and vacate(KEY.task, ARG.fence) then
 if ARG.outcome == 'ended' and not is_current then
   local is_known = tonumber(ARG.fence) >= 1000 * (tonumber(task.first_seen) or 0)
   local counts = ARG.hasSucceeded and state ~= '' and state ~= 'canceled' and is_known and not is_not_done(task, ARG.fence)
-  if not counts then return {'stale', state} end
+  if not counts or is_stopped(task, ARG.fence) then return {'stale', state} end
 end
 if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   -- If Redis lost the task record, restore its fingerprint (content hash). Without a fingerprint, a different task that
   -- later reuses the idempotency key would count as already done.
   set_fingerprint(KEY.task, task, ARG.fingerprint)
+  mark_execution(KEY.task, task, ARG.fence, nil)
   if state == 'done' or (state == 'running' and task.outcome == 'complete') then
     -- The task is already complete, but accept a late result: it may come from a sub-workflow that outlived the main
     -- execution.
@@ -108,6 +115,7 @@ if ARG.output then redis.call('HSET', KEY.task, 'output', ARG.output) end
 if ARG.hasSucceeded and ARG.failedSteps then redis.call('HSET', KEY.task, 'failed_steps', ARG.failedSteps) end
 if ARG.outcome ~= 'ended' then
   mark_not_done(KEY.task, task, (ARG.isFinal and FINAL or '') .. ARG.fence)
+  mark_execution(KEY.task, task, ARG.fence, REPORTED)
   redis.call('HDEL', KEY.task, 'output')
 end
 if state == 'waiting' then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end

@@ -207,7 +207,7 @@ local function mark_delayed_messages(key, task, ms)
   if task.retry_id then mark(task.retry_id) end
 end
 
-local function start_next(key, task, is_replay, has_backlog)
+local function start_next(key, task, delivery, is_replay)
   -- Use at least the record's remaining TTL, which lasts until every delayed message with this key has arrived.
   local left_ms = int(math.max(redis.call('PTTL', key), tonumber(ttl)))
   -- Treat a dead-lettered task as unfinished until its dead letter is published. If it counted as ended, its
@@ -216,10 +216,12 @@ local function start_next(key, task, is_replay, has_backlog)
   if has_ended then mark_delayed_messages(key, task, left_ms) end
   local names = has_ended and (task.ids or name_of(task.id or '', task.fingerprint))
   local past = task.past and names and task.past .. '\n' .. names or task.past or names or ''
-  past = trimmed_past(past, has_backlog and MAX_PAST_IN_BACKLOG or MAX_PAST, task.copied)
+  past = trimmed_past(past, delivery.has_backlog and MAX_PAST_IN_BACKLOG or MAX_PAST, task.copied)
   local earlier = is_replay and history_before_replay(key, task)
   local kept = is_replay and read_fields(key, unpack(KEPT)) or {}
-  kept.not_done, kept.copied = task.not_done, task.copied
+  kept.not_done, kept.copied, kept.stopped_fence = task.not_done, task.copied, task.stopped_fence
+  -- After a replay or resend, a Cancel must still find the executions of the earlier attempts.
+  if is_replay or not is_other_content(task, delivery.fingerprint) then kept.open_executions = task.open_executions end
   redis.call('DEL', key)
   -- Wake the other deliveries with this idempotency key, so that one of them becomes next in line.
   wake_waiters(key, task)

@@ -13,3 +13,9 @@ local function mark_not_done(key, task, fence)
   if is_not_done(task, fence) then return end
   redis.call('HSET', key, 'not_done', string.sub((task.not_done or '') .. ' ' .. fence, -850))
 end
+
+-- Returns whether a Cancel has asked to end the attempt, so that not even Complete is accepted from it. A dead letter is
+-- not canceled, and its task still becomes done: a replay would otherwise repeat the work.
+local function is_stopped(task, fence)
+  return task.stopped_fence ~= nil and tonumber(fence) <= tonumber(task.stopped_fence) and task.state ~= 'dead_lettered'
+end
