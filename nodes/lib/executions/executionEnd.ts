@@ -14,7 +14,7 @@ import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from 
 import { readRecordedError } from './errors/recorded';
 import { failedStepsOf, readUnobservedCalls, watchSteps } from './failedSteps';
 import { registerCaller } from './failExecution';
-import { keptOf, readRunError } from './runError';
+import { keptOf } from './runError';
 import { obeyStop } from './stopWatch';
 import { taskOutputsOf, warnOfLastErrors } from './taskOutputs';
 import {
@@ -97,7 +97,8 @@ const RETRYABLE: ReadonlyMap<string, string> = new Map([
   [CANCELLATION.byShutdown, 'HostShutdown'],
 ]);
 
-export const endBy = (error: unknown): RunEnd => endWith(readRunError(error));
+export const endBy = (error: unknown, record?: IRun['data']): RunEnd =>
+  endWith(readRecordedError(record, [error]));
 
 /**
  * Returns the end of an execution with this error. Only a manual cancellation counts as `stopped`, which is final. A timeout or an n8n

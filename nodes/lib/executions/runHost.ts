@@ -137,7 +137,7 @@ function endOfSaved(execution: string, saved: SavedExecution): ExecutionEnd | un
       if (saved.error === undefined) {
         return endBy(`execution ${execution} failed after a Wait node; n8n does not save errors`);
       }
-      const end = endBy(saved.error);
+      const end = endBy(saved.error, saved.record);
       return 'error' in end ? { ...end, error: keptOf(end.error, execution) } : end;
     }
   }

@@ -23,6 +23,7 @@ export function followTasks(): void {
     const plan = inherited?.plan ?? followingPlanIn(flow);
     const notes = (caller && callerNotes.get(caller)) ?? notesIn(flow);
     if (!plan && !notes) return;
+    if (notes && failedCall) errorWatch().noteFailedCall(notes, failedCall);
     if (plan && failedCall) adoption().failWithCallee(failedCall);
     beforeFirstNode(async (context) => {
       errorWatch().watchErrors(context, notes);

@@ -14,7 +14,8 @@ import {
   storeReturnedErrors,
 } from '../../n8nInternals/runData/ownErrors';
 import { executionKey } from '../../n8nInternals/runningExecution/execution';
-import { FailedCalls } from '../../n8nInternals/runningExecution/failedCalls';
+import { FailedRequests } from '../../n8nInternals/runningExecution/failedRequests';
+import type { FailedCall } from '../../n8nInternals/runningExecution/lifecycle';
 import { replaceNodeTypes } from '../../n8nInternals/runningExecution/nodeTypes';
 import { DIAGNOSIS, diagnosisOf, readRunError } from '../runError';
 import { isCode, kindOf } from '../workflowGraph';
@@ -51,15 +52,22 @@ export function watchErrors(context: IExecuteFunctions, inherited?: ErrorNote[])
   replaceNodeTypes(context, watching);
 }
 
+/** Keeps the diagnosis of a suspended sub-workflow's error, because n8n resumes the caller with only its message. */
+export function noteFailedCall(notes: ErrorNote[], { message: text, error }: FailedCall): void {
+  if (!fieldsIn(error)[DIAGNOSIS]) return;
+  const read = readRunError(error);
+  addNote(notes, { text, message: read.message, diagnosis: diagnosisOf(read) });
+}
+
 const watching = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
-    const calls = new FailedCalls(context);
+    const requests = new FailedRequests(context);
     const output = await run().catch((error: unknown) => {
-      harmlessly(() => new NodeErrors(context, calls).noteThrown(error));
+      harmlessly(() => new NodeErrors(context, requests).noteThrown(error));
       throw error;
     });
     if (Array.isArray(output) && context.continueOnFail()) {
-      harmlessly(() => new NodeErrors(context, calls).noteOutput(output.flat()));
+      harmlessly(() => new NodeErrors(context, requests).noteOutput(output.flat()));
     }
     return output;
   }),
@@ -81,7 +89,7 @@ class NodeErrors {
 
   constructor(
     private readonly context: IExecuteFunctions,
-    private readonly calls: FailedCalls,
+    private readonly requests: FailedRequests,
   ) {
     this.notes = notesIn(flowContextOf(context)) ?? [];
   }
@@ -111,7 +119,7 @@ class NodeErrors {
       const [pair] = [item.pairedItem].flat();
       const index = typeof pair === 'number' ? pair : pair?.item;
       // Without facts of its own, a known message is that of an earlier node or a sub-workflow.
-      const isNews = item.error ?? this.calls.failureOf(index) ?? !findNote(this.notes, text);
+      const isNews = item.error ?? this.requests.failureOf(index) ?? !findNote(this.notes, text);
       // Different errors can have the same message. A needless retry is better than a needless dead letter.
       const isSettled = (read.get(text ?? '')?.diagnosis.condition ?? 'ordinary') !== 'ordinary';
       if (text === undefined || !isNews || isSettled) continue;
@@ -122,7 +130,7 @@ class NodeErrors {
 
   /** When a Data Table node continues after a failed query, it outputs its input instead of an error. */
   private noteConcealed(items: readonly INodeExecutionData[]): void {
-    const { error } = this.calls.failureOf() ?? {};
+    const { error } = this.requests.failureOf() ?? {};
     const [flow, node] = [flowContextOf(this.context), error ? this.context.getNode() : undefined];
     if (!flow || !node || kindOf(node) !== 'dataTable') return;
     const inputs = new Set(this.context.getInputData().flatMap((item) => [item, item.json]));
@@ -138,16 +146,16 @@ class NodeErrors {
 
   private read(node: INode, text: string, parts: readonly unknown[], index?: unknown): ErrorNote {
     const record = recordOf(this.context);
-    const call = this.calls.failureOf(index);
-    const isAuthored = isOfAuthor(node, text, parts[0], call?.error);
+    const request = this.requests.failureOf(index);
+    const isAuthored = isOfAuthor(node, text, parts[0], request?.error);
     // The errors of sub-nodes, such as a chat model, have no diagnosis. Those of earlier nodes do.
     const inner = record ? errorsWith(record, text).filter((one) => !fieldsIn(one)[DIAGNOSIS]) : [];
     const error: RunError = readRunError(
       parts[0],
-      [...parts.slice(1), isAuthored ? undefined : call?.error, ...inner, { node }],
+      [...parts.slice(1), isAuthored ? undefined : request?.error, ...inner, { node }],
       {
         isAuthored,
-        data: () => (this.data ??= taskDataIn(record, [node.parameters, call?.sent])),
+        data: () => (this.data ??= taskDataIn(record, [node.parameters, request?.sent])),
       },
     );
     return { text, message: error.message, diagnosis: diagnosisOf(error) };

@@ -128,12 +128,12 @@ export const INTERNALS = {
   node_types: {
     problem: 'workflow.nodeTypes is missing or cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered. Reuse Responses is off.',
+      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered. Reuse Responses is off, and errors are classified without their headers and codes.',
   },
   request_helpers: {
     problem: 'the request helpers of a node cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage lists them as unmetered.',
+      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage lists them as unmetered. Errors after which a node continues are classified by their message.',
   },
   model_callbacks: {
     problem: 'a chat model ignores its list of callbacks',

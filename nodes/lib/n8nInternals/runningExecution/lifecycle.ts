@@ -13,6 +13,8 @@ import { withExecute } from '../access/withExecute';
 export interface FailedCall {
   readonly node: INode;
   readonly message: string;
+  /** n8n's copy of the sub-workflow's error. */
+  readonly error: unknown;
 }
 
 /** An execution that is about to start or resume in this process. */
@@ -86,11 +88,11 @@ export function onExecutionStart(
     // An error workflow also has a parent execution, but was not called by it.
     const isCalled = runtimeData?.source === 'integrated';
     const { node, metadata } = nodeExecutionStack[0] ?? {};
-    const message = metadata?.resumeError?.message;
+    const error = metadata?.resumeError;
     handler({
       caller: isCalled ? record.parentExecution?.executionContext : undefined,
       flow: contextData.flow ?? {},
-      failedCall: node && message ? { node, message } : undefined,
+      failedCall: node && error?.message ? { node, message: error.message, error } : undefined,
       beforeFirstNode: (prepare) => beforeFirstNode(workflow, prepare),
     });
     subscription.hasHeard = true;

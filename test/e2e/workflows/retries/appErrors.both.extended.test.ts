@@ -41,6 +41,10 @@ const WAYS: Record<string, (flow: Flow) => unknown> = {
   'a node after a Wait node': (flow) => [suspend(flow), ask(flow)],
   'a sub-workflow of a sub-workflow': (flow) => call(flow, (inner) => call(inner, ask)),
   'a sub-workflow whose caller continues': (flow) => call(flow, ask, CONTINUES),
+  'a sub-workflow that fails after a Wait node': (flow) =>
+    call(flow, (inner) => [suspend(inner), ask(inner)]),
+  'such a sub-workflow whose caller continues': (flow) =>
+    call(flow, (inner) => [suspend(inner), ask(inner)], CONTINUES),
   'an error output that leads to Task: Fail': (flow) =>
     flow.branch(flow.append(request(HAS_ERROR_OUTPUT)), 1, flow.node.task('Fail', 'fail', {})),
   'a request of a Code node': (flow) =>

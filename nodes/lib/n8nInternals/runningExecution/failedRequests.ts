@@ -4,7 +4,7 @@ import { fieldsIn } from '../../../../src/internal';
 import { wrapMethod } from '../access/wrapMethod';
 import { interceptRequests } from './requestHelpers';
 
-export interface FailedCall {
+export interface FailedRequest {
   /** What the call has thrown, or a response that reports an error despite its status. */
   readonly error: unknown;
   /** The data of the request. */
@@ -12,10 +12,10 @@ export interface FailedCall {
 }
 
 /** Remembers which of a running node's requests and Data Table queries have failed. It changes none of them. */
-export class FailedCalls {
+export class FailedRequests {
   /** The outcome of the last call for each input item. A node that calls again has handled the earlier failure. */
-  private readonly byItem = new Map<unknown, FailedCall | undefined>();
-  private last: FailedCall | undefined;
+  private readonly byItem = new Map<unknown, FailedRequest | undefined>();
+  private last: FailedRequest | undefined;
 
   constructor(context: IExecuteFunctions) {
     const isWrapped = interceptRequests(context, async (call) => {
@@ -40,7 +40,7 @@ export class FailedCalls {
   }
 
   /** Returns the failure of the last call for an input item. If that item is unknown, of the node's last call. */
-  failureOf(item?: unknown): FailedCall | undefined {
+  failureOf(item?: unknown): FailedRequest | undefined {
     return item !== undefined && this.byItem.has(item) ? this.byItem.get(item) : this.last;
   }
 
