@@ -7,6 +7,7 @@ import {
   mergeSteps,
   perObject,
 } from '../../../src/internal';
+import { safely } from '../n8nInternals/access/safely';
 import {
   type ExecutionRecord,
   flowContextOf,
@@ -204,13 +205,4 @@ function stepsIn(record: ExecutionRecord, errors: PassedErrors, isTraced: boolea
       found.count;
   }
   return [...steps.values()];
-}
-
-/** An unexpected record must neither fail a node nor keep the end of the execution from being reported. */
-function safely<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

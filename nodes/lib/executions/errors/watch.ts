@@ -2,6 +2,7 @@ import type { IExecuteFunctions, INode, INodeExecutionData, INodeType } from 'n8
 
 import { fieldsIn, perObject, type RunError, type TaskData } from '../../../../src/internal';
 import { isRunnerFailure } from '../../n8nInternals/access/n8nTexts';
+import { safely } from '../../n8nInternals/access/safely';
 import { withExecute } from '../../n8nInternals/access/withExecute';
 import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecord';
 import { errorsWith, recordOf } from '../../n8nInternals/runData/nodeRuns';
@@ -63,24 +64,15 @@ const watching = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
     const requests = new FailedRequests(context);
     const output = await run().catch((error: unknown) => {
-      harmlessly(() => new NodeErrors(context, requests).noteThrown(error));
+      safely(() => new NodeErrors(context, requests).noteThrown(error));
       throw error;
     });
     if (Array.isArray(output) && context.continueOnFail()) {
-      harmlessly(() => new NodeErrors(context, requests).noteOutput(output.flat()));
+      safely(() => new NodeErrors(context, requests).noteOutput(output.flat()));
     }
     return output;
   }),
 );
-
-/** An error that cannot be read here is still classified by n8n's copy, so the node's result must stay as it is. */
-function harmlessly(read: () => void): void {
-  try {
-    read();
-  } catch {
-    // See above.
-  }
-}
 
 /** The errors of one node run. */
 class NodeErrors {

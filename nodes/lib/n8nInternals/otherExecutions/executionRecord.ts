@@ -7,6 +7,7 @@ import type {
 
 import type { WaitingExecution } from '../../../../src/internal';
 import { undeclared } from '../access/context';
+import { safely } from '../access/safely';
 
 /* Reads n8n's record of the running execution, and the records of the executions that called it. */
 
@@ -111,25 +112,17 @@ type DataProxy = ReturnType<IExecuteFunctions['getWorkflowDataProxy']>;
  * @returns undefined when the node did not run, or is in another workflow
  */
 export function outputOf(proxy: DataProxy, name: string): NodeOutput | undefined {
-  return attempt(() => {
+  return safely(() => {
     // Pass `true` to get whole items. Otherwise n8n returns only the `json` part of an item whose JSON contains binary
     // data.
     const node = (proxy.$ as (name: string, whole: boolean) => ProxyNode)(name, true);
-    return { all: node.all(), paired: (index) => attempt(() => node.pairedItem(index)) };
+    return { all: node.all(), paired: (index) => safely(() => node.pairedItem(index)) };
   });
 }
 
 /** When called in a tool, returns the number of input items of the tool's agent. */
 export const inputCount = (proxy: DataProxy): number =>
-  attempt(() => proxy.$input.all().length) ?? 0;
-
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
+  safely(() => proxy.$input.all().length) ?? 0;
 
 /** An execution that called this sub-workflow, directly or indirectly. */
 export interface Caller extends ExecutionIdentity {
