@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 
-import { collectSnapshot } from '../../../../src';
 import { ProblemFinder } from '../../../../src/operations/monitoring/problems/finder';
+import { collectSnapshot } from '../../../../src/operations/monitoring/snapshot';
 import { listenOnLoopback, readBody, sendJson } from '../../../support/process/loopback';
 import { eventually } from '../../../support/time/until';
 import { post, retrySteps } from '../../../support/workflows/retrySteps';
