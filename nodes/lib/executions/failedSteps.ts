@@ -30,7 +30,7 @@ import {
 } from '../n8nInternals/runData/passedErrors';
 import { executionKey } from '../n8nInternals/runningExecution/execution';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
-import { readRunError } from './runError';
+import { readRecordedError } from './errors/recorded';
 import { callsWorkflow } from './unmetered/paidNodes';
 
 /*
@@ -180,7 +180,7 @@ function stepsIn(record: ExecutionRecord, errors: PassedErrors, isTraced: boolea
   const own = errors.list().map(({ kind, node, error, place }) => ({
     ...{ kind, node, place, workflow: undefined, count: 1 },
     read() {
-      const { message, httpStatus } = readRunError({ node }, error);
+      const { message, httpStatus } = readRecordedError(record, [{ node }, ...error], {});
       return { message, http_status: httpStatus };
     },
   }));

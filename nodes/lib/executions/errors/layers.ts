@@ -1,4 +1,4 @@
-import { type Fields, jsonIn, stringIn } from '../../../../src/internal';
+import { type Fields, fieldsIn, jsonIn, stringIn } from '../../../../src/internal';
 
 /* Unwraps an error: nodes, n8n's request helpers and HTTP clients each wrap the error before them. */
 
@@ -56,3 +56,13 @@ export function fieldsOf(value: unknown): Fields | undefined {
 export function originalMessages({ messages }: Fields): string[] {
   return Array.isArray(messages) ? messages.flatMap((each) => stringIn(each) ?? []) : [];
 }
+
+/** Whether the error comes from a node of this type. */
+export const isOf = (layers: readonly Fields[], type: RegExp): boolean =>
+  layers.some(({ node }) => type.test(String(fieldsIn(node).type)));
+
+export const TEXT_FIELDS = ['message', 'description', 'error', 'detail'];
+export const CODE_FIELDS = [
+  ...['code', 'error_code', 'errorCode', 'error', 'type', 'status', 'reason', 'quotaId'],
+  ...['__type', 'name', 'domain', 'policyName', 'codeName'],
+];

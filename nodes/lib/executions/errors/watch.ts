@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode, INodeExecutionData, INodeType } from 'n8n-workflow';
 
-import { fieldsIn, perObject, type RunError, type TaskData } from '../../../../src/internal';
+import { fieldsIn, messageOf, perObject, type TaskData } from '../../../../src/internal';
 import { isRunnerFailure } from '../../n8nInternals/access/n8nTexts';
 import { safely } from '../../n8nInternals/access/safely';
 import { withExecute } from '../../n8nInternals/access/withExecute';
@@ -63,14 +63,16 @@ export function noteFailedCall(notes: ErrorNote[], { message: text, error }: Fai
 const watching = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
     const requests = new FailedRequests(context);
-    const output = await run().catch((error: unknown) => {
+    try {
+      const output = await run();
+      if (Array.isArray(output) && context.continueOnFail()) {
+        safely(() => new NodeErrors(context, requests).noteOutput(output.flat()));
+      }
+      return output;
+    } catch (error) {
       safely(() => new NodeErrors(context, requests).noteThrown(error));
       throw error;
-    });
-    if (Array.isArray(output) && context.continueOnFail()) {
-      safely(() => new NodeErrors(context, requests).noteOutput(output.flat()));
     }
-    return output;
   }),
 );
 
@@ -122,11 +124,12 @@ class NodeErrors {
 
   /** When a Data Table node continues after a failed query, it outputs its input instead of an error. */
   private noteConcealed(items: readonly INodeExecutionData[]): void {
-    const { error } = this.requests.failureOf() ?? {};
-    const [flow, node] = [flowContextOf(this.context), error ? this.context.getNode() : undefined];
-    if (!flow || !node || kindOf(node) !== 'dataTable') return;
+    const [request, flow] = [this.requests.failureOf(), flowContextOf(this.context)];
+    if (!request || !flow) return;
+    const node = this.context.getNode();
+    if (kindOf(node) !== 'dataTable') return;
     const inputs = new Set(this.context.getInputData().flatMap((item) => [item, item.json]));
-    const { message, diagnosis } = this.read(node, '', [error]);
+    const { message, diagnosis } = this.read(node, '', [request.error]);
     const errors = returnedErrorsIn(flow);
     for (const item of items.filter(({ json }) => inputs.has(json))) {
       // The earlier node's item has the same object, and is no error.
@@ -138,34 +141,28 @@ class NodeErrors {
 
   private read(node: INode, text: string, parts: readonly unknown[], index?: unknown): ErrorNote {
     const record = recordOf(this.context);
-    const request = this.requests.failureOf(index);
-    const isAuthored = isOfAuthor(node, text, parts[0], request?.error);
+    const last = this.requests.failureOf(index);
+    // Code may have handled the failure of its request, and failed for another reason.
+    const isHandled = isCode(node) && !text.startsWith(messageOf(last?.error));
+    const request = isHandled ? undefined : last;
     // The errors of sub-nodes, such as a chat model, have no diagnosis. Those of earlier nodes do.
     const inner = record ? errorsWith(record, text).filter((one) => !fieldsIn(one)[DIAGNOSIS]) : [];
-    const error: RunError = readRunError(
-      parts[0],
-      [...parts.slice(1), isAuthored ? undefined : request?.error, ...inner, { node }],
-      {
-        isAuthored,
-        data: () => (this.data ??= taskDataIn(record, [node.parameters, request?.sent])),
-      },
-    );
+    const [first, ...others] = parts;
+    const error = readRunError(first, [...others, request?.error, ...inner, { node }], {
+      isAuthored: !request && isOfAuthor(node, text, first),
+      data: () => (this.data ??= taskDataIn(record, [node.parameters, request?.sent])),
+    });
     return { text, message: error.message, diagnosis: diagnosisOf(error) };
   }
 }
 
 /** Matches the errors of JavaScript and Python themselves, which quote the values that they have failed on. */
-const OF_LANGUAGE = /^(Syntax|Type|Range|Reference|URI|Key|JSONDecode)Error\b/;
+const OF_LANGUAGE = /^(Syntax|Type|Range|Reference|URI|Key|JSONDecode)Error\b| is not valid JSON\b/;
 
-/**
- * Whether the workflow's author has written this message.
- *
- * @param request the error of the node's failed request, which code may just have let through
- */
-function isOfAuthor(node: INode, text: string, error: unknown, request: unknown): boolean {
-  if (kindOf(node) === 'stopAndError') return true;
-  const { message } = fieldsIn(request);
-  const isOfRequest = typeof message === 'string' && text.startsWith(message);
-  const isOfLanguage = OF_LANGUAGE.test(String(fieldsIn(error).description));
-  return isCode(node) && !isOfRequest && !isOfLanguage && !isRunnerFailure(text);
+/** Whether the workflow's author has written this message. */
+function isOfAuthor(node: INode, text: string, error: unknown): boolean {
+  if (!isCode(node)) return kindOf(node) === 'stopAndError';
+  // The Code node has the error's class in `description`, unless it continues.
+  const texts = [String(fieldsIn(error).description), text];
+  return !texts.some((each) => OF_LANGUAGE.test(each)) && !isRunnerFailure(text);
 }
