@@ -53,7 +53,7 @@ async function readErrorItem(
   context: ITriggerFunctions,
   workflow: ErrorItem['workflow'],
   failed: FailedTask,
-): Promise<ErrorItem & Pick<FailedTask, 'task'>> {
+): Promise<ErrorItem> {
   const id = failed.execution ?? undefined;
   const saved = id ? await readExecution(id) : undefined;
   // The ID may come from another n8n that consumes the same queue.

@@ -24,6 +24,8 @@ export interface ErrorItem {
     readonly executionContext?: Partial<IExecutionContext> | undefined;
   };
   readonly workflow: { readonly id: string; readonly name?: string | undefined };
+  /** Only the item of a dead letter has this. It is never skipped, even by the filter of a release that was replaced. */
+  readonly task?: object;
 }
 
 interface Executions {
@@ -43,8 +45,6 @@ export function errorWorkflowOf(
   return workflow.settings?.errorWorkflow || (hasOwn ? workflow.id : undefined);
 }
 
-/** The items of `startErrorWorkflow`, which are never skipped. */
-const ownItems = new WeakSet<object>();
 let isFiltered = false;
 
 /**
@@ -61,7 +61,7 @@ export function filterErrorWorkflows(
   if (!ownership()?.getWorkflowProjectCached || !workflowStore()?.get) return false;
   isFiltered = wrapMethod(service, 'executeErrorWorkflow', async (given, original) => {
     const [errorWorkflow, item] = given as [string, ErrorItem];
-    const isSkipped = !ownItems.has(item) && (await skips(errorWorkflow, item).catch(() => false));
+    const isSkipped = !item.task && (await skips(errorWorkflow, item).catch(() => false));
     return isSkipped ? undefined : await original();
   });
   return isFiltered;
@@ -79,7 +79,6 @@ export async function startErrorWorkflow(errorWorkflow: string, item: ErrorItem)
   // The method catches its errors, and only passes them to the service's error reporter.
   const errorReporter = { value: { error: (error: unknown) => errors.push(error) } };
   const service = Object.create(executions() ?? {}, { errorReporter }) as Executions;
-  ownItems.add(item);
   await service.executeErrorWorkflow(errorWorkflow, item, project);
   if (errors.length > 0) throw errors[0];
 }
