@@ -66,6 +66,8 @@ export interface Traffic {
   readonly sharesKeys: boolean;
   readonly losesData: boolean;
   readonly hasBudgets?: boolean;
+  /** Whether children of Run in Parallel are sent too. Nothing then cancels, replays or hands off a task. */
+  readonly hasRows?: boolean;
 }
 
 export function eventsOf({
@@ -73,6 +75,7 @@ export function eventsOf({
   sharesKeys,
   losesData,
   hasBudgets,
+  hasRows,
 }: Traffic): fc.Arbitrary<TenantEvent> {
   const faults = hasFaults ? (Object.keys(FAULTS) as Fault[]) : (['pause'] as const);
   const interruption = {
@@ -96,6 +99,22 @@ export function eventsOf({
       for (let sent = 0; sent < count && simulation.tasks.length < MAX_TASKS; sent += 1) {
         simulation.send({ tenant, sharedKey, isUrgent });
       }
+      await proceed(simulation, simulation.trigger(given.trigger), given);
+    },
+  );
+
+  const sendRows = event(
+    'send rows',
+    {
+      count: fc.constantFrom(1, 2, 3, 5),
+      tenant: fc.constantFrom('acme', 'globex', undefined),
+      isAwaited: mostly(true, false),
+      trigger: index,
+      ...interruption,
+    },
+    async (simulation, given) => {
+      if (simulation.tasks.length >= MAX_TASKS) return;
+      await simulation.rows.send(given.count, given.tenant, given.isAwaited);
       await proceed(simulation, simulation.trigger(given.trigger), given);
     },
   );
@@ -197,12 +216,12 @@ export function eventsOf({
     weighted(5, elapse),
     weighted(14, end),
     weighted(7, report),
-    weighted(3, handOff),
     weighted(4, repeat),
-    weighted(1, cancel),
     weighted(8, control),
     weighted(5, failAndRelease),
-    weighted(2, replay),
+    ...(hasRows
+      ? [weighted(20, sendRows)]
+      : [weighted(3, handOff), weighted(1, cancel), weighted(2, replay)]),
     weighted(hasFaults ? 3 : 0, duplicate),
     weighted(losesData ? 2 : 0, emptyRedis),
     ...(hasBudgets ? [weighted(18, spend), weighted(5, raise), weighted(10, send)] : []),

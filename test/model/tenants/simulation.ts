@@ -21,6 +21,7 @@ import { BudgetRules } from './budgetRules';
 import { CallbackRules } from './callbackRules';
 import { LimitRules } from './limitRules';
 import { received, RECEIVER_URL } from './receiver';
+import { RowRules } from './rowRules';
 import { nameIn, signed, SIGNING_KEY, TenantTask, type TaskPlan } from './tasks';
 import { Trigger } from './trigger';
 
@@ -82,8 +83,8 @@ export interface Execution {
  * Simulates triggers with tenant limits. The real session and consumer code runs against a simulated RabbitMQ and a
  * real Redis. All of them share one simulated clock.
  *
- * A test calls the methods of this class to cause events, such as a crash. `LimitRules`, `BudgetRules` and
- * `CallbackRules` check the results.
+ * A test calls the methods of this class to cause events, such as a crash. `LimitRules`, `BudgetRules`,
+ * `RowRules` and `CallbackRules` check the results.
  */
 export class TenantSimulation {
   readonly broker = new SimulatedBroker((message) => {
@@ -102,6 +103,7 @@ export class TenantSimulation {
   readonly data: QueueData;
   readonly limits = new LimitRules(this);
   readonly budgets = new BudgetRules(this);
+  readonly rows = new RowRules(this);
   readonly callbacks = new CallbackRules(this);
   /** True as long as no process, connection or server has failed and no message has been duplicated. */
   isCalm = true;
@@ -170,6 +172,7 @@ export class TenantSimulation {
   /** Checks the invariants, and throws if any has been violated during the simulation. */
   async verify(): Promise<void> {
     this.limits.checkHolding();
+    await this.rows.check();
     await this.callbacks.checkNew();
     if (this.violations.length > 0) throw new Error(this.violations.join('\n'));
   }

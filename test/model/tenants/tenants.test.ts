@@ -125,6 +125,16 @@ test.each([
     15,
     cases(fc.constantFrom(1, 1, 2), { hasFaults: true, losesData: true, hasBudgets: true }),
   ],
+  [
+    'while holds fail the rows of waiting callers, and triggers fail',
+    15,
+    cases(fc.constantFrom(1, 1, 2), {
+      hasFaults: true,
+      losesData: false,
+      hasBudgets: true,
+      hasRows: true,
+    }),
+  ],
 ])(
   `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${SEED})`,
   async (_condition, percent, arbitrary) => {
@@ -444,3 +454,13 @@ describe('the last callback reports a task as done', () => {
     },
   );
 });
+
+test('a hold fails the rows of a waiting caller within seconds, and no others', () =>
+  expectRules({ prefetch: 1, tenantAtOnce: 0 }, async (simulation) => {
+    const awaited = await simulation.rows.send(5, undefined, true);
+    await simulation.rows.send(2, undefined, false);
+    await simulation.work();
+    await simulation.budgets.reject(simulation.running[0] as Execution, '', 86_400_000, true);
+    await simulation.elapse(2 * TICK_MS);
+    expect([...simulation.rows.failed.keys()]).toEqual(expect.arrayContaining(awaited));
+  }));
