@@ -78,7 +78,7 @@ export const errorsWith = (
 
 /** Returns the items that nodes and sub-nodes have received or output: those of the first node, then the newest first. */
 export function itemsIn({ resultData }: IRunExecutionData): INodeExecutionData[] {
-  const [first, ...others] = Object.values(resultData.runData).flat();
+  const [first, ...others] = Object.values(resultData.runData ?? {}).flat();
   return [first, ...others.reverse()]
     .flatMap((run) => [run?.data, run?.inputOverride])
     .flatMap((data) => Object.values(data ?? {}).flat(2))
