@@ -139,12 +139,14 @@ describe('the package', () => {
     expect(loaded.filter((file) => !file.startsWith('dist/credentials/')).sort()).toEqual(
       [
         'activation/newLeader',
+        'executions/errors/notes',
         'executions/meteringPlan',
         'metering/callerMeters',
         'metering/everyExecution',
         ...[
           'access/context',
           'access/environment',
+          'access/safely',
           'access/services',
           'access/withExecute',
           'instance/publication',
