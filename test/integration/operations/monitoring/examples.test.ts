@@ -34,7 +34,7 @@ describe('examples/monitoring', () => {
     (await run(promtool(), args, { cwd: folder.path })).stdout;
 
   it('Prometheus accepts the configuration and the alerts', async () => {
-    expect(await tool('check', 'config', 'prometheus.yml')).toContain('17 rules found');
+    expect(await tool('check', 'config', 'prometheus.yml')).toContain('18 rules found');
   });
 
   it('the promtool rule tests pass and cover every alert', async () => {
