@@ -1,5 +1,6 @@
 import type { Condition } from '../../src/base/domain/refusal';
-import { type Rule, RULES } from '../../src/base/failures/rules';
+import type { Rule } from '../../src/base/failures/rule';
+import { RULES } from '../../src/base/failures/rules';
 import { withGenerated } from './generatedPart';
 
 const TITLES: Readonly<Record<Condition, string>> = {

@@ -1,51 +1,7 @@
-import { type Condition, type Refusal, refusalIn } from '../domain/refusal';
+import { type Refusal, refusalIn } from '../domain/refusal';
+import { type Answer, fits, type Rule } from './rule';
+import { SERVER_RULES } from './serverRules';
 import { SOURCE } from './sources';
-
-/** The facts of an error that `RULES` match against. They contain none of the task's own data. */
-export interface Answer {
-  readonly status: number | undefined;
-  /**
-   * Machine-readable values: error codes, types, reasons and quota IDs. A prefix names the protocol where a code would
-   * be ambiguous: `n8n:`, `meta:`, `name:` for the error's class, and those of `SERVER_REPLY`.
-   */
-  readonly codes: readonly string[];
-  readonly texts: readonly string[];
-  /** Whether the server says how long to wait. */
-  readonly hasWait: boolean;
-  /**
-   * Whether the response came from an LLM API, where any mention of credits or budgets refers to the caller's own
-   * account.
-   */
-  readonly isModel?: boolean;
-  /** Whether the workflow's author wrote the message, as in Code, Stop and Error or Task: Fail. */
-  readonly isAuthored?: boolean;
-}
-
-export interface Rule {
-  readonly condition: Condition;
-  /** The HTTP statuses that the rule applies to, all by default. An undefined entry matches errors without a status. */
-  readonly statuses?: readonly (number | undefined)[];
-  /** `code` is matched against the response's error codes. `text` is matched against its error messages. */
-  readonly code?: RegExp;
-  readonly text?: RegExp;
-  /** If set, the rule applies only when the response specifies a retry delay. */
-  readonly hasWait?: true;
-  /** If set, the rule applies only to responses from an LLM API. */
-  readonly isModel?: true;
-  /**
-   * If set, the rule does not apply to a message that the workflow's author wrote. Every new rule needs this, because
-   * workflows rely on how their own messages are classified.
-   */
-  readonly ofService?: true;
-  /** Set for a quota that renews once a day: at midnight in `timeZone`, if the service documents that. */
-  readonly daily?: { readonly timeZone?: string };
-  /** Examples of services and responses that match the rule, for the documentation. */
-  readonly example: string;
-  readonly source: string;
-}
-
-/** Matches the code with which a mail, FTP or database server has answered. Such an error has no HTTP status. */
-export const SERVER_REPLY = /^(smtp|ftp|sqlstate|driver):/;
 
 const SERVER_ERRORS = Array.from({ length: 100 }, (_, at) => 500 + at);
 
@@ -147,131 +103,7 @@ export const RULES: readonly Rule[] = [
     source: SOURCE.n8n,
   },
 
-  // Servers that do not speak HTTP.
-  {
-    condition: 'rate_limited',
-    ofService: true,
-    code: /^smtp:5\.4\.5$/,
-    daily: {},
-    example: 'Gmail over SMTP 550 5.4.5',
-    source: SOURCE.gmailSmtp,
-  },
-  {
-    condition: 'rate_limited',
-    ofService: true,
-    code: /^(smtp:454|Throttling|LimitExceededException)$/,
-    text: /daily message quota/i,
-    daily: {},
-    example: 'Amazon SES "Daily message quota exceeded"',
-    source: SOURCE.ses,
-  },
-  {
-    condition: 'rate_limited',
-    ofService: true,
-    code: /^smtp:4\d\d$/,
-    text: /throttl|rate (limit|exceeded)|too many (messages|e?mails)/i,
-    example:
-      'SMTP 4xx for the sending rate, such as Amazon SES 454 "Maximum sending rate exceeded"',
-    source: SOURCE.ses,
-  },
-  {
-    condition: 'unavailable',
-    ofService: true,
-    code: /^smtp:(421|454)$/,
-    example: 'SMTP 421 and 454',
-    source: SOURCE.smtp,
-  },
-  {
-    condition: 'transient',
-    ofService: true,
-    code: /^smtp:4\d\d$/,
-    example: 'Any other SMTP 4xx',
-    source: SOURCE.smtp,
-  },
-  {
-    condition: 'unauthorized',
-    ofService: true,
-    code: /^smtp:53[045]$/,
-    example: 'SMTP 530, 534 and 535',
-    source: SOURCE.smtpAuth,
-  },
-  {
-    condition: 'unavailable',
-    ofService: true,
-    code: /^ftp:421$/,
-    example: 'FTP 421',
-    source: SOURCE.ftp,
-  },
-  {
-    condition: 'transient',
-    ofService: true,
-    code: /^ftp:4\d\d$/,
-    example: 'Any other FTP 4xx',
-    source: SOURCE.ftp,
-  },
-  {
-    condition: 'unauthorized',
-    ofService: true,
-    code: /^ftp:530$/,
-    example: 'FTP 530',
-    source: SOURCE.ftp,
-  },
-  {
-    condition: 'unavailable',
-    ofService: true,
-    code: /^sqlstate:(0800|53|57P0|25006)/,
-    example: 'PostgreSQL that is out of connections, memory or disk space, restarting or read-only',
-    source: SOURCE.postgres,
-  },
-  {
-    condition: 'transient',
-    ofService: true,
-    code: /^sqlstate:(40001|40P01|55P03|57014)$/,
-    example: 'A deadlock, serialization failure, lock timeout or statement timeout in PostgreSQL',
-    source: SOURCE.postgres,
-  },
-  {
-    condition: 'unauthorized',
-    ofService: true,
-    code: /^sqlstate:28/,
-    example: 'A login that PostgreSQL rejects',
-    source: SOURCE.postgres,
-  },
-  {
-    condition: 'unavailable',
-    ofService: true,
-    code: /^driver:ER_(CON_COUNT_ERROR|TOO_MANY_USER_CONNECTIONS|USER_LIMIT_REACHED|SERVER_SHUTDOWN|OPTION_PREVENTS_STATEMENT)$/,
-    example: 'MySQL that is out of connections, shutting down or read-only',
-    source: SOURCE.mysql,
-  },
-  {
-    condition: 'transient',
-    ofService: true,
-    code: /^driver:ER_(LOCK_DEADLOCK|LOCK_WAIT_TIMEOUT|QUERY_TIMEOUT)$/,
-    example: 'A deadlock, lock timeout or query timeout in MySQL',
-    source: SOURCE.mysql,
-  },
-  {
-    condition: 'unauthorized',
-    ofService: true,
-    code: /^driver:ER_(ACCESS_DENIED_ERROR|DBACCESS_DENIED_ERROR|MUST_CHANGE_PASSWORD_LOGIN)$/,
-    example: 'A login that MySQL rejects',
-    source: SOURCE.mysql,
-  },
-  {
-    condition: 'transient',
-    ofService: true,
-    code: /^driver:SQLITE_(BUSY|LOCKED)/,
-    example: 'A locked SQLite database, as in a Data Table',
-    source: SOURCE.sqlite,
-  },
-  {
-    condition: 'ordinary',
-    ofService: true,
-    code: SERVER_REPLY,
-    example: 'Any other reply of a mail, FTP or database server, whatever its text',
-    source: SOURCE.own,
-  },
+  ...SERVER_RULES,
 
   // Refusals over HTTP.
   {
@@ -651,14 +483,4 @@ export const findRule = (answer: Answer): Rule | undefined =>
 /** Returns why a server has refused a request, or undefined if the response is no refusal. */
 export function readRefusal(answer: Answer): Refusal | undefined {
   return refusalIn(findRule(answer)?.condition ?? 'ordinary');
-}
-
-function fits(rule: Rule, answer: Answer): boolean {
-  const { statuses, code, text } = rule;
-  const { status, codes, texts, hasWait, isModel, isAuthored } = answer;
-  if (statuses && !statuses.includes(status)) return false;
-  if ((rule.hasWait && !hasWait) || (rule.isModel && !isModel)) return false;
-  if (rule.ofService && isAuthored) return false;
-  if (code && !codes.some((each) => code.test(each))) return false;
-  return !text || [...texts, ...(isModel ? codes : [])].some((each) => text.test(each));
 }
