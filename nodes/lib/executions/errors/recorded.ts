@@ -19,14 +19,24 @@ import { findNote, notesIn } from './notes';
  * repeats their words.
  *
  * @param first what the failed node has sent
+ * @param except a node whose output is no data
  */
-export function taskDataIn(record: ExecutionRecord | undefined, first: unknown = []): TaskData {
+export function taskDataIn(
+  record: ExecutionRecord | undefined,
+  first: unknown = [],
+  except?: string,
+): TaskData {
   const notes = (record && notesIn(flowIn(record))) ?? [];
-  const items = record ? itemsIn(record).filter((item) => !findNote(notes, messageIn(item))) : [];
+  const items = record
+    ? itemsIn(record, except).filter((item) => !findNote(notes, messageIn(item)))
+    : [];
   return new TaskData([first, ...items.map(({ json }) => json)]);
 }
 
-const finalDataIn = perObject((record: ExecutionRecord) => taskDataIn(record));
+/** The last node's output may be the very error that is read, which would then count as a quotation of itself. */
+const finalDataIn = perObject((record: ExecutionRecord) =>
+  taskDataIn(record, [], record.resultData.lastNodeExecuted),
+);
 
 /**
  * Like `readRunError`, but with the diagnosis that was noted where the error happened. If there is none, the error is

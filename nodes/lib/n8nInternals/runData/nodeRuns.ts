@@ -76,9 +76,14 @@ export const errorsWith = (
     .flat()
     .flatMap((run) => (run?.error && run.error.message === message ? run.error : []));
 
-/** Returns the items that nodes and sub-nodes have received or output: those of the first node, then the newest first. */
-export function itemsIn({ resultData }: IRunExecutionData): INodeExecutionData[] {
-  const [first, ...others] = Object.values(resultData.runData ?? {}).flat();
+/**
+ * Returns the items that nodes and sub-nodes have received or output: those of the first node, then the newest first.
+ *
+ * @param except a node whose runs are left out
+ */
+export function itemsIn({ resultData }: IRunExecutionData, except?: string): INodeExecutionData[] {
+  const nodes = Object.entries(resultData.runData ?? {});
+  const [first, ...others] = nodes.flatMap(([node, runs]) => (node === except ? [] : runs));
   return [first, ...others.reverse()]
     .flatMap((run) => [run?.data, run?.inputOverride])
     .flatMap((data) => Object.values(data ?? {}).flat(2))
