@@ -62,17 +62,17 @@ function typeOf(name: string, version: number): N8n.INodeType {
   const exported: Record<string, new () => N8n.INodeType | N8n.IVersionedNodeType> = loadFile(
     `n8n-nodes-base/${sourcePath}`,
   );
-  const loaded = new exported[className]!();
+  const loaded = new (exported[className] as (typeof exported)[string])();
   return 'nodeVersions' in loaded ? loaded.getNodeType(version) : loaded;
 }
+
+type ErrorClass = new (...args: unknown[]) => Error;
 
 function errorOf(fault: N8nFault): object {
   if (fault.kind === 'script') return { ...fault, stack: fault.message };
   if (fault.kind === 'class') {
-    const [Class] = Object.values<new (...args: unknown[]) => Error>(
-      loadFile(`n8n/dist/${fault.file}`),
-    );
-    return new Class!(...fault.args);
+    const [Class] = Object.values(loadFile(`n8n/dist/${fault.file}`)) as [ErrorClass];
+    return new Class(...fault.args);
   }
   const { QueryFailedError } = load('@n8n/typeorm');
   return new QueryFailedError('insert', [], Object.assign(new Error(fault.message), fault));
@@ -82,7 +82,7 @@ function addressTo(url: string, options: unknown): void {
   const fields = options as Record<string, unknown> | undefined;
   for (const name of ['uri', 'url', 'baseURL']) {
     const value = fields?.[name];
-    if (typeof value === 'string') fields![name] = value.replace(/^https:\/\/[^/]+/, url);
+    if (fields && typeof value === 'string') fields[name] = value.replace(/^https:\/\/[^/]+/, url);
   }
 }
 
@@ -137,7 +137,7 @@ async function execute(run: AppRun, port: number, fault?: N8nFault): Promise<N8n
       const outer = Object.create(watching) as N8n.INodeType;
       outer.execute = function () {
         prepare(this, url, fault);
-        return watching.execute!.call(this);
+        return watching.execute?.call(this) ?? Promise.resolve([]);
       };
       workflow.nodeTypes = typesWith(outer);
       return [[{ json: { text: run.text ?? 'My invoice is wrong' } }]];
@@ -177,7 +177,7 @@ async function execute(run: AppRun, port: number, fault?: N8nFault): Promise<N8n
     },
   };
   const first = {
-    node: workflow.getNode('Start')!,
+    node: workflow.getNode('Start') as N8n.INode,
     data: { main: [[{ json: {} }]] },
     source: null,
   };

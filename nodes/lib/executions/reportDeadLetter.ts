@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { type FailedTask, messageOf, sleep } from '../../../src/internal';
+import { type FailedTask, fieldsIn, messageOf, sleep } from '../../../src/internal';
 import { n8nNumber } from '../n8nInternals/access/environment';
 import {
   type ErrorItem,
@@ -71,7 +71,7 @@ async function readErrorItem(
         node: { name: node },
         httpCode: failed.httpStatus?.toString(),
         timestamp: Date.now(),
-        ...error,
+        ...fieldsIn(error),
         message: `${headlineOf(failed)}: ${failed.message}`,
       },
       lastNodeExecuted: (error && lastNodeExecuted) ?? node,

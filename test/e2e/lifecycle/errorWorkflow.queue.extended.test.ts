@@ -11,7 +11,7 @@ import {
   publish,
 } from '../../support/nodes/workflowNodes';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
-import { untilWithBackoff } from '../../support/time/until';
+import { eventuallyWithBackoff } from '../../support/time/until';
 
 const NEVER = new Promise<number>(() => undefined);
 /** The next responses for each side effect. `start` is the start of the error workflow. */
@@ -89,6 +89,6 @@ test('neither a killed worker nor a failure after a Wait node on a new worker st
   await world.tasks.inState('moved', 'waiting');
   await world.n8n.restart('worker0');
   const { url } = JSON.parse(world.witness.bodies('work')[1] ?? '') as { url: string };
-  await untilWithBackoff('The resume', async () => (await fetch(url)).ok);
+  await eventuallyWithBackoff(async () => expect((await fetch(url)).ok).toBe(true));
   await expectOneRun('moved');
 });

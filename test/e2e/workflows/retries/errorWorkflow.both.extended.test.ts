@@ -6,7 +6,7 @@ import {
   type NodeDraft,
   publish,
 } from '../../../support/nodes/workflowNodes';
-import { until, untilWithBackoff } from '../../../support/time/until';
+import { eventuallyWithBackoff } from '../../../support/time/until';
 import { editAndPublish, readTask } from '../../../support/workflows/shapes/publishedShape';
 import { ERROR_TRIGGER, errorWorkflows, type Report } from './errorWorkflows';
 
@@ -39,9 +39,8 @@ async function approve(queue: string, nth = 1) {
     url: string;
   };
   const { pathname, search } = new URL(url);
-  await untilWithBackoff(
-    'The approval',
-    async () => (await fetch(world.n8n.url + pathname + search)).ok,
+  await eventuallyWithBackoff(async () =>
+    expect((await fetch(world.n8n.url + pathname + search)).ok).toBe(true),
   );
 }
 
@@ -214,7 +213,7 @@ describe('a failed execution starts the error workflow itself', () => {
     await publish(world.n8n, draft('mixed', nodes, links, settings));
     for (const queue of ['mixed', 'mixed-old']) await send(queue, 'a');
     const call = () => fetch(`${world.n8n.url}/webhook/${path}`, { method: 'POST' });
-    await until('The webhook is registered', async () => (await call()).status !== 404);
+    await eventuallyWithBackoff(async () => expect((await call()).status).not.toBe(404));
     expect(await summaries(3)).toEqual(['max_attempts_exceeded 2', 'mixed', 'mixed']);
   });
 });
