@@ -50,7 +50,7 @@ function refuseOtherServers(): void {
     const [first, second] = given.flat();
     const { host, port } = (typeof first === 'object' ? first : { port: first, host: second }) as {
       host: string;
-      port: number;
+      port: number | string;
     };
     if (host !== '127.0.0.1' || !ownPorts.has(Number(port))) throw new Error(`No mock: ${host}`);
     return Reflect.apply(connect, this, given) as Socket;
@@ -68,13 +68,13 @@ function typeOf(name: string, version: number): N8n.INodeType {
 
 type ErrorClass = new (...args: unknown[]) => Error;
 
-function errorOf(fault: N8nFault): object {
-  if (fault.kind === 'script') return { ...fault, stack: fault.message };
+function errorOf(fault: N8nFault): Error {
+  if (fault.kind === 'script') return { ...fault, name: 'Error', stack: fault.message };
   if (fault.kind === 'class') {
     const [Class] = Object.values(loadFile(`n8n/dist/${fault.file}`)) as [ErrorClass];
     return new Class(...fault.args);
   }
-  const { QueryFailedError } = load('@n8n/typeorm');
+  const { QueryFailedError } = load('@n8n/typeorm') as { QueryFailedError: ErrorClass };
   return new QueryFailedError('insert', [], Object.assign(new Error(fault.message), fault));
 }
 
@@ -99,7 +99,7 @@ function prepare(context: N8n.IExecuteFunctions, url: string, fault: N8nFault | 
   if (!fault) return;
   helpers.getDataTableProxy = async () => ({
     getColumns: async () => [{ name: 'text', type: 'string' }],
-    insertRows: () => Promise.reject(errorOf(fault) as Error),
+    insertRows: () => Promise.reject(errorOf(fault)),
   });
   context.startJob = async () => ({ ok: false, error: errorOf(fault) }) as never;
 }
