@@ -25,7 +25,10 @@ import { kindOf, targetsOf } from './workflowGraph';
 /** Applies the rule in this process. Returns false if this n8n does not allow that. */
 export const skipEarlyFailures = (): boolean => filterErrorWorkflows(isLeftToTrigger);
 
-/** Returns whether this trigger, and not its failed executions, starts the error workflow. */
+/**
+ * Applies the trigger's Run Error Workflow option in this process. Returns true if failed executions now skip the error
+ * workflow, so that the trigger must start it for each dead letter.
+ */
 export function takeOverErrorWorkflow(context: ITriggerFunctions | IExecuteFunctions): boolean {
   if (!reportsDeadLetters(context.getNode())) return false;
   if (skipEarlyFailures()) return true;

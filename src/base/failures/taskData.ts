@@ -16,7 +16,7 @@ const MAX_CHARS = 500_000;
 /** Longer values are no error codes. */
 const MAX_FIELD = 100;
 
-/** Matches a word, or an HTML entity, which separates words. */
+/** Captures a word. HTML entities match without a capture, so that the "amp" of `&amp;` does not count as a word. */
 const WORD = /&#?\w{1,8};|([\p{L}\p{N}]+)/gu;
 const QUOTED = /(?<![\p{L}\p{N}])(["'`“‘«])([^"'`“”‘’«»]+)/gu;
 /** Stands for the beginning or end of a value. */

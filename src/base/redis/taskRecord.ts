@@ -229,7 +229,10 @@ const FIELDS = {
   output: text('output'),
   /** What failed in the execution that completed the task. It may be stored just before the task is done. */
   failedSteps: json<FailedStep[]>('failed_steps'),
-  /** Fencing token of the attempt that completed the task with Complete, or with a success after losing its lease. */
+  /**
+   * The fencing token of the attempt that completed the task. Set only if that attempt ran Task: Complete, or succeeded
+   * after it had lost its lease.
+   */
   completedBy: number('completed_by'),
   /** The attempt history, and the history from before the last replay. Decode both with `attemptsOf`. */
   history: text('history'),

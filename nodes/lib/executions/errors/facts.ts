@@ -112,7 +112,8 @@ function readStatus(
   texts: readonly string[],
   isOfService: boolean,
 ): number | undefined {
-  // In a response body, `code` often repeats the status. In an exception it is the number of any protocol or driver.
+  // In a response body, `code` often repeats the HTTP status. In an exception it may belong to another protocol, such as
+  // FTP's 550 for a missing file, so it is ignored there.
   const statusIn = (layer: Fields, field: string) =>
     field === 'code' && isOfService && layer.stack ? undefined : toStatus(layer[field]);
   return (

@@ -38,8 +38,8 @@ export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
   });
 
 /**
- * n8n takes an item for an error if it has `error` and no other fields than these. Database nodes and
- * Salesforce add the second line.
+ * n8n takes an item for an error if it has `error` and no other fields than these. The fields from
+ * `description` on are those that database nodes and Salesforce add.
  */
 const ERROR_FIELDS = [
   ...['error', 'message', 'details'],

@@ -19,7 +19,7 @@ import { REMEMBER_CANCELED_MS } from './store';
 
 /** In order of precedence, for an action that reaches several executions. */
 const STATES = [
-  /** Discard could not store its requests. */
+  /** Discard could not request the stop, because Redis is unavailable or does not know the task's queue. */
   'not_requested',
   /** No trigger has stopped the execution yet. */
   'requested',
