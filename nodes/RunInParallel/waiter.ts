@@ -15,6 +15,7 @@ import {
 import { requireRedis } from '../AgentSwarm/credentials';
 import { DeliveryFinder, verifyToken } from '../lib/executions/deliveryFinder';
 import { findRootExecution } from '../lib/executions/swarm';
+import { isTaskTrigger } from '../lib/n8nInternals/access/triggerType';
 import { type ConcurrencyLimit, countSlots } from '../lib/n8nInternals/instance/concurrency';
 import { type ChainLink, readStatus } from '../lib/n8nInternals/otherExecutions/callChain';
 import { isTest } from '../lib/n8nInternals/runningExecution/execution';
@@ -138,7 +139,7 @@ export class Waiter {
  * that merely received a task's item.
  */
 const runsTasks = ({ mode, nodes }: ChainLink): boolean =>
-  mode === 'trigger' && nodes.some(({ type }) => type.endsWith('.agentSwarmTrigger'));
+  mode === 'trigger' && nodes.some(({ type }) => isTaskTrigger(type));
 
 /** Returns the verified tokens that the execution started with. Sending reports an invalid token, so it is skipped here. */
 async function verifyStartTokens(

@@ -148,6 +148,7 @@ describe('the package', () => {
           'access/environment',
           'access/safely',
           'access/services',
+          'access/triggerType',
           'access/withExecute',
           'instance/publication',
           'otherExecutions/executionRecord',

@@ -9,6 +9,7 @@ import {
   type WithRedis,
 } from '../../../src/internal';
 import { nodeError } from '../forms/errors';
+import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { isTest, isTool } from '../n8nInternals/runningExecution/execution';
 import {
   type Caller,
@@ -294,7 +295,7 @@ export function startNode(context: StartContext): Partial<Record<'name' | 'type'
 
 /** Returns whether Agent Swarm Trigger started this execution or, in a sub-workflow, the calling execution. */
 export const isStartedByTask = (context: StartContext): boolean =>
-  startNode(context).type?.endsWith('.agentSwarmTrigger') ?? false;
+  isTaskTrigger(startNode(context).type);
 
 /**
  * Returns the trigger items of the execution that called this sub-workflow, read from that execution's saved record. If

@@ -3,6 +3,7 @@ import type { IExecuteFunctions, INode, ITriggerFunctions } from 'n8n-workflow';
 import { MINUTE_MS } from '../../../src/internal';
 import { reportsDeadLetters } from '../forms/retryOptions';
 import { reportMissing } from '../n8nInternals/access/report';
+import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { readExecutionAndCallers } from '../n8nInternals/otherExecutions/callChain';
 import {
   type ErrorItem,
@@ -38,13 +39,10 @@ export function takeOverErrorWorkflow(context: ITriggerFunctions | IExecuteFunct
   return false;
 }
 
-const isTaskTrigger = ({ type }: Pick<INode, 'type'>): boolean =>
-  type.endsWith('.agentSwarmTrigger');
-
 async function isLeftToTrigger(errorWorkflow: string, item: ErrorItem): Promise<boolean> {
   const { id, mode, executionContext } = item.execution ?? {};
   const trigger = executionContext?.triggerNode;
-  if (!id || (trigger ? !isTaskTrigger(trigger) : mode !== 'trigger')) return false;
+  if (!id || (trigger ? !isTaskTrigger(trigger.type) : mode !== 'trigger')) return false;
 
   // n8n may have deleted the record of a failed execution. Only a sub-workflow needs it, to find its task.
   const chain = await readExecutionAndCallers(id);
@@ -60,7 +58,7 @@ async function isLeftToTrigger(errorWorkflow: string, item: ErrorItem): Promise<
     : possibleStarters(workflow);
   return (
     starters.length > 0 &&
-    starters.every((node) => isTaskTrigger(node) && !node.disabled && reportsDeadLetters(node))
+    starters.every((node) => isTaskTrigger(node.type) && !node.disabled && reportsDeadLetters(node))
   );
 }
 

@@ -2,6 +2,7 @@ import { callerNotes, notesIn } from '../executions/errors/notes';
 import type * as ErrorWatch from '../executions/errors/watch';
 import { followingPlanIn } from '../executions/meteringPlan';
 import type * as Skipping from '../executions/skipErrorWorkflow';
+import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { onExecutionStart } from '../n8nInternals/runningExecution/lifecycle';
 import type * as Adoption from './adoptExecution';
 import { callerMeters } from './callerMeters';
@@ -34,5 +35,5 @@ export function followTasks(): void {
 
 /** A process may resume a task's execution, or find that it has crashed, before it has run any trigger. */
 function skipEarlyFailures(triggerType: string): void {
-  if (triggerType.endsWith('.agentSwarmTrigger')) skipping().skipEarlyFailures();
+  if (isTaskTrigger(triggerType)) skipping().skipEarlyFailures();
 }

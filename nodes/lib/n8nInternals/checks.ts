@@ -11,6 +11,7 @@ import { additionalData, undeclared } from './access/context';
 import { n8nVersion } from './access/environment';
 import { CANCELLATION } from './access/n8nTexts';
 import { reportMissing, type ReportContext } from './access/report';
+import { isTaskTrigger } from './access/triggerType';
 import {
   canRestartTriggers,
   canRestoreFailedTriggers,
@@ -95,7 +96,7 @@ export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): vo
   // `rootMode` is the mode of the top-level execution. It is required only if a task called this sub-workflow. Other
   // callers, such as MCP tools, never provide it.
   const rootTrigger = context.getExecutionContext?.()?.triggerNode?.type;
-  const isCalledByTask = mode === 'integrated' && rootTrigger?.endsWith('.agentSwarmTrigger');
+  const isCalledByTask = mode === 'integrated' && isTaskTrigger(rootTrigger);
   report(context, {
     execution_hooks: canFollowExecution(context),
     execution_record: record?.resultData?.runData !== undefined,

@@ -13,6 +13,7 @@ import { readRedisSettings, selectedRedisCredential } from '../../forms/credenti
 import { budgetTimeZone } from '../../forms/timeZone';
 import { behaviourOf } from '../../forms/versions';
 import { reportMissing } from '../../n8nInternals/access/report';
+import { isTaskTrigger } from '../../n8nInternals/access/triggerType';
 import {
   callerIn,
   type ExecutionRecord,
@@ -145,9 +146,7 @@ function startWatch(
   const isUnknown = mode === 'integrated' && !context.getExecutionContext?.()?.triggerNode;
   const hasTasks =
     items !== undefined || (mode !== 'error' && (isUnknown || isStartedByTask(main)));
-  const triggers = workflow.nodes.filter(
-    ({ type, disabled }) => type.endsWith('.agentSwarmTrigger') && !disabled,
-  );
+  const triggers = workflow.nodes.filter(({ type, disabled }) => isTaskTrigger(type) && !disabled);
   const trigger = triggers.find(({ name }) => name === startNode(main).name) ?? triggers[0];
   if (!hasTasks && nodes.limiters.length === 0) return undefined;
   // The trigger never meters a test run in the editor. Do not warn about unmetered nodes there if they will be metered
