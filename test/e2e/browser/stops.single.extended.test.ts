@@ -1,43 +1,18 @@
-import type { Browser, Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
 
-import { brokerSchema } from '../../../src/base/domain/settings';
-import { type Server, startServer } from '../../../src/server/server';
-import { launchBrowser } from '../../support/browser/editor';
-import { useSharedN8n } from '../../support/n8n/useSharedN8n';
-import { WAIT_LIMIT_MS } from '../../support/time/waitLimit';
+import { useDashboard } from '../../support/browser/dashboard';
 
-let browser: Browser;
-let server: Server;
-let page: Page;
 let release = (): void => undefined;
 const slow = new Promise<number>((resolve) => (release = () => resolve(200)));
 
-// Hooks run in order, so the dashboard closes before its vhost is deleted.
-afterAll(async () => {
-  await browser?.close();
-  await server?.close();
+const { world, loggedIn } = useDashboard({
+  witness: { answer: (key) => (key === 'research' ? slow : 200) },
 });
-const world = useSharedN8n({ witness: { answer: (key) => (key === 'research' ? slow : 200) } });
 const { node, line, send, reaches, runs } = world;
-beforeAll(async () => {
-  const { vhost } = world.brokerDraft().data as { vhost: string };
-  browser = await launchBrowser();
-  server = await startServer({
-    broker: brokerSchema.parse({ hosts: [{ host: '127.0.0.1', port: world.broker.port }], vhost }),
-    redis: world.redis,
-    env: {},
-    listen: { host: '127.0.0.1', port: 0 },
-    page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
-    log: () => undefined,
-  });
-  page = await browser.newPage();
-  page.setDefaultTimeout(WAIT_LIMIT_MS);
-  await page.goto(server.loginUrl ?? '');
-  await page.fill('input[name=name]', 'ada');
-  await page.press('input[name=name]', 'Enter');
-});
+let page: Page;
+beforeAll(() => void (page = loggedIn()));
 
-const open = (path: string) => page.goto(new URL(path, server.loginUrl).href);
+const open = (path: string) => page.goto(new URL(path, page.url()).href);
 
 test('Cancel task during the second attempt also stops the attempt that timed out', async () => {
   const research = { ...node.effect('research'), name: 'Research' };

@@ -1,11 +1,9 @@
 import { join } from 'node:path';
 
 import axe from 'axe-core';
-import type { Browser, Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
 
-import { brokerSchema } from '../../../src/base/domain/settings';
-import { type Server, startServer } from '../../../src/server/server';
-import { launchBrowser } from '../../support/browser/editor';
+import { useDashboard } from '../../support/browser/dashboard';
 import { NEWEST_VERSION } from '../../support/nodes/nodeVersions';
 import {
   draft,
@@ -15,44 +13,15 @@ import {
   publish,
 } from '../../support/nodes/workflowNodes';
 import { chainRoot, openAiModel } from '../../support/workflows/agentWorld';
-import { useSharedN8n } from '../../support/n8n/useSharedN8n';
-import { WAIT_LIMIT_MS } from '../../support/time/waitLimit';
 
-let browser: Browser;
-let server: Server;
-let page: Page;
-/** The errors in the browser's console. */
-const errors: string[] = [];
-
-// Hooks run in order, so the dashboard closes before its vhost is deleted.
-afterAll(async () => {
-  await browser?.close();
-  await server?.close();
-});
-const world = useSharedN8n({
+const { world, errors, loggedIn } = useDashboard({
   provider: {
     usage: () => ({ input: 100, output: 1000 }),
     faults: [{ kind: 'hang', tasks: ['Italy'] }],
   },
 });
-beforeAll(async () => {
-  const { vhost } = world.brokerDraft().data as { vhost: string };
-  browser = await launchBrowser();
-  server = await startServer({
-    broker: brokerSchema.parse({ hosts: [{ host: '127.0.0.1', port: world.broker.port }], vhost }),
-    redis: world.redis,
-    env: {},
-    listen: { host: '127.0.0.1', port: 0 },
-    page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
-    log: () => undefined,
-  });
-  page = await browser.newPage();
-  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
-  page.setDefaultTimeout(WAIT_LIMIT_MS);
-  await page.goto(server.loginUrl ?? '');
-  await page.fill('input[name=name]', 'ada');
-  await page.press('input[name=name]', 'Enter');
-});
+let page: Page;
+beforeAll(() => void (page = loggedIn()));
 
 /** Publishes a workflow that makes one LLM request for $0.10 after its trigger. */
 function publishAgent(name: string, trigger: NodeDraft, ...rest: NodeDraft[]) {
