@@ -53,14 +53,10 @@ function returnedItems(record: ExecutionRecord, nodes: readonly INode[]): Return
   const items = runs
     .filter((run) => run.node === lastNodeExecuted)
     .flatMap((run) =>
-      itemsOf(run).map((item) => ({
-        item,
-        run,
-        error: node && errorIn(item, run, node, returned),
-      })),
+      itemsOf(run).map((item) => ({ item, error: node && errorIn(item, run, node, returned) })),
     );
   const first = items.find(({ error }) => error);
-  const areOwn = node && first && !isPassedOn(first.item, first.run, node, runs, lenient);
+  const areOwn = node && first?.error && !isPassedOn(first.item, first.error, node, runs, lenient);
   return items.map(({ item: { json }, error }) => ({
     json,
     error: areOwn && error ? [{ node }, ...withCauses(error, record)] : undefined,

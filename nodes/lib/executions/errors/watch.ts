@@ -131,11 +131,8 @@ class NodeErrors {
     const inputs = new Set(this.context.getInputData().flatMap((item) => [item, item.json]));
     const { message, diagnosis } = this.read(node, '', [request.error]);
     const errors = returnedErrorsIn(flow);
-    for (const item of items.filter(({ json }) => inputs.has(json))) {
-      // The earlier node's item has the same object, and is no error.
-      item.json = { ...item.json };
-      errors.set(item.json, [{ message, [DIAGNOSIS]: diagnosis }]);
-    }
+    for (const item of items.filter(({ json }) => inputs.has(json)))
+      errors.set(item, [{ message, [DIAGNOSIS]: diagnosis }]);
     storeReturnedErrors(flow, errors);
   }
 

@@ -128,7 +128,7 @@ function failureIn(
   const error = first && node && errorIn(first.item, first.run, node, returned);
   if (!error || !final.every(({ item, run }) => errorIn(item, run, node, returned)))
     return undefined;
-  if (isPassedOn(first.item, first.run, node, runs, lenient)) return undefined;
+  if (isPassedOn(first.item, error, node, runs, lenient)) return undefined;
   return { node, error, runs: [...new Set(final.map(({ run }) => run.index))] };
 }
 

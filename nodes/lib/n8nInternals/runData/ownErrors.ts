@@ -26,8 +26,6 @@ export const itemsOf = ({ task }: NodeRun): INodeExecutionData[] =>
 
 const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
 export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
-/** Whether the node's errors can look like data: see `ReturnedErrors`. */
-const hidesErrors = (type: string): boolean => isCall(type) || type.endsWith('.dataTable');
 
 export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>
   nodes.flatMap(({ name, type, disabled, continueOnFail, onError }) => {
@@ -50,8 +48,9 @@ export const isErrorItem = (json: Fields): boolean =>
   Boolean(json.error) && Object.keys(json).every((name) => ERROR_FIELDS.includes(name));
 
 /**
- * The errors that sub-workflows have returned as items, and those after which a Data Table node has output its input.
- * Maps an item's `json` to the objects that describe its error.
+ * Maps items that look like data to the objects that describe their errors. For an item that a sub-workflow has
+ * returned, the key is its `json`, because the calling node copies the item. For an input that a Data Table node has
+ * output instead of an error, the key is the item, because other nodes' items have the same `json`.
  */
 export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
 
@@ -79,7 +78,8 @@ export function errorIn(
   const { json } = item;
   // If the node threw, n8n has passed its input on.
   if (task.error) return [task.error];
-  if (hidesErrors(node.type) && returned.has(json)) return returned.get(json);
+  const hidden = returned.get(isCall(node.type) ? json : item);
+  if (hidden) return hidden;
   if (isAgent(node.type) && wordingsOf('agentStopped').includes(json.output as string))
     return [json.output];
   if (node.onError === 'stopWorkflow' || !json.error) return undefined;
@@ -123,16 +123,20 @@ const originsIn = perObject((runs: readonly NodeRun[]) => {
   return new Map(items.reverse());
 });
 
-/** Returns whether an error item only repeats the error of an earlier node, as the output of a node that logs it can. */
+/**
+ * Returns whether an error item only repeats the error of an earlier node, as the output of a node that logs it can.
+ *
+ * @param error what `errorIn` has returned for the item
+ */
 export function isPassedOn(
   item: INodeExecutionData,
-  run: NodeRun,
+  error: readonly unknown[],
   node: LenientNode,
   runs: readonly NodeRun[],
   lenient: readonly LenientNode[],
 ): boolean {
   const text = textOf(item);
-  if (run.task.error || text === undefined) return false;
+  if (text === undefined || !error.includes(item.json.error)) return false;
   const origin = originsIn(runs).get(text);
   const type = lenient.find(({ name }) => name === origin)?.type ?? '';
   return kindOf(type) !== kindOf(node.type);

@@ -8,8 +8,17 @@ import type {
 import type { FailedStep } from '../../../../src/internal';
 import { noteOf } from './agentNotes';
 import { mainRunsOf, type Origins, traceOrigins, union } from './lastOutput';
-import { endTimeOf, hasEnded, runsIn } from './nodeRuns';
-import { errorIn, isPassedOn, itemsOf, type LenientNode, type NodeRun } from './ownErrors';
+import { endTimeOf, flowIn, hasEnded, runsIn } from './nodeRuns';
+import {
+  errorIn,
+  isCall,
+  isPassedOn,
+  itemsOf,
+  type LenientNode,
+  type NodeRun,
+  type ReturnedErrors,
+  returnedErrorsIn,
+} from './ownErrors';
 import { lastFailedCalls } from './toolCalls';
 
 /* Reads from an execution record the errors that the execution went past, and the start items that they belong to. */
@@ -35,6 +44,7 @@ export interface Place {
 
 export class PassedErrors {
   private readonly runs: readonly NodeRun[];
+  private readonly returned: ReturnedErrors;
   private traced: ReturnType<typeof traceOrigins> | undefined;
 
   /** @param withFatal also list the error with which the execution has failed */
@@ -46,6 +56,7 @@ export class PassedErrors {
     const { error, lastNodeExecuted: last = '' } = record.resultData;
     const isTool = runsIn(record, last).some((run) => run?.inputOverride);
     this.runs = mainRunsOf(record, withFatal && error && !isTool ? [last] : []);
+    this.returned = returnedErrorsIn(flowIn(record));
   }
 
   /** The items with which the execution started. */
@@ -100,17 +111,16 @@ export class PassedErrors {
     const errorOutput = new Set(
       node.onError === 'continueErrorOutput' ? task.data?.main?.at(-1) : [],
     );
+    // The errors that a sub-workflow has returned are listed under its own nodes.
+    const returned = isCall(node.type) ? returnedErrorsIn() : this.returned;
     return itemsOf(run).flatMap((item): PassedError | [] => {
-      // The errors that a sub-workflow has returned are listed under its own nodes.
-      const error = errorIn(item, run, node, NONE_RETURNED);
-      if (!error || isPassedOn(item, run, node, this.runs, this.lenient)) return [];
+      const error = errorIn(item, run, node, returned);
+      if (!error || isPassedOn(item, error, node, this.runs, this.lenient)) return [];
       const kind = errorOutput.has(item) ? 'error_output' : 'continued';
       return { kind, node: name, error, place: { ...place, item } };
     });
   }
 }
-
-const NONE_RETURNED = new Map<object, never>();
 
 /** One call of a sub-workflow. */
 export interface Call {
