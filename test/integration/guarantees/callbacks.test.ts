@@ -6,6 +6,8 @@ import { reportOutcomeWithRetry } from '../../../src/engine/tasks/outcomes/repor
 import type { LiveToken } from '../../../src/base/domain/task';
 import { readToken } from '../../../src/base/redis/deliveryToken';
 import { withRedisOf } from '../../../src/base/redis/client';
+import { cancelOneTask, END_EXECUTIONS } from '../../../src/operations/actions/cancel';
+import { Operator } from '../../../src/operations/actions/operator';
 import { startServer } from '../../../src/server/server';
 import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import { HOUR_MS } from '../../../src/base/core/time';
@@ -165,6 +167,28 @@ test('Cancel All sends the callback of an update that waits for its key', async 
     { path: '/update', json: { task_id: 'held', state: 'canceled' } },
     { path: '/tasks?for=held', json: { state: 'done' } },
   ]);
+});
+
+test('a success after a Cancel that ends the execution is neither called back nor counted', async () => {
+  const { host, settled } = await world.consume({}, asCalled(), calling());
+  await send(requestOf('held'));
+  await host.started(1);
+  const operator = new Operator({ name: 'a test', withRedis: withRedisOf(world.redis) });
+  const name = { queueId: await queueId(), key: 'held' };
+  await cancelOneTask(operator, name, END_EXECUTIONS);
+  host.runs[0]?.end(SUCCEEDED);
+  expect((await settled(1))[0]?.result.kind).toBe('canceled');
+  await receiver.waitFor(1);
+  await allCalled();
+  expect(receiver.calls).toMatchObject([{ json: { state: 'canceled' } }]);
+  const counts = await eventually(async () => {
+    const found = await withRedisOf(world.redis)(({ client, keys }) =>
+      client.hgetall(keys.counts(name.queueId)),
+    );
+    expect(found.canceled).toBe('1');
+    return found;
+  });
+  expect(counts.done).toBeUndefined();
 });
 
 test('a task that is cancelled between two attempts sends its callback immediately', async () => {

@@ -99,9 +99,10 @@ test('a dead letter that is moved back to its queue runs once, as attempt 1', as
 });
 
 test('a task whose process crashes repeatedly is dead-lettered as crash_loop', async () => {
+  const announced = jest.fn(async () => undefined);
   const { host, settled } = await world.consume(
     { ...LONG_LEASE, maxCrashes: 2, drainMs: 0 },
-    new TestHost(() => undefined),
+    Object.assign(new TestHost(() => undefined), { deadLettered: announced }),
   );
   await world.plain.publish('work', task, { messageId: 'm1' });
   await host.started(1);
@@ -113,6 +114,7 @@ test('a task whose process crashes repeatedly is dead-lettered as crash_loop', a
   expect((await settled(1))[0]?.result).toEqual(deadLettered('crash_loop'));
   const [deadLetter] = await world.plain.take('work.dead', 1);
   expect(deadLetter?.headers['x-swarm-reason']).toBe('crash_loop');
+  expect(announced.mock.calls).toMatchObject([[{ task: { task_id: 'a', reason: 'crash_loop' } }]]);
   expect(host.runs).toHaveLength(1);
 });
 

@@ -44,6 +44,19 @@ test('a task that is stopped after it has resumed starts no further node', async
   await expectStopped(queue, workflows);
 });
 
+test('Task: Cancel during the second attempt also stops the attempt that timed out', async () => {
+  const queue = 'timed-out';
+  const { parameters } = step(`${queue}/{{ $json.swarm.attempt }}`, 'hold');
+  const hold = { ...step(queue, 'hold'), parameters };
+  const [workflowId = ''] = await start(queue, [hold], false, { taskTimeoutMinutes: 0.1 });
+  await seen(`${queue}/2/hold`);
+  expect(await cancel({ queue })).toMatchObject({ canceled: { stop: 'stopped' } });
+  for (const attempt of [1, 2]) held.get(`${queue}/${attempt}/hold`)?.(200);
+  await world.n8n.api.recorded(2, { workflowId, status: 'canceled' });
+  await reaches(queue, 'a', 'canceled');
+  expect(runs(`${queue}/mail`)).toBe(0);
+});
+
 test('a stop that aborts an LLM request ends the execution as canceled', async () => {
   const queue = 'metered';
   const stage = await startStage(world, queue, { latencyMs: 3_600_000 });

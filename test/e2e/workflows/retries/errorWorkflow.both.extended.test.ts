@@ -7,6 +7,7 @@ import {
   publish,
 } from '../../../support/nodes/workflowNodes';
 import { eventuallyWithBackoff } from '../../../support/time/until';
+import { parallelCallers } from '../../../support/workflows/parallelCallers';
 import { editAndPublish, readTask } from '../../../support/workflows/shapes/publishedShape';
 import { ERROR_TRIGGER, errorWorkflows, type Report } from './errorWorkflows';
 
@@ -107,6 +108,24 @@ describe('the error workflow runs once', () => {
     for (const key of 'abc') await send('batch', key);
     for (const key of 'ac') await reaches('batch', key, 'done');
     expect(await reports(1)).toMatchObject([{ task: { task_id: 'b' } }]);
+  });
+
+  test("for a conversation's task, which has several messages", async () => {
+    await worker('talk', [node.stop()], { conversationFrom: 'data.chat', silenceSeconds: 2 });
+    for (const text of ['Hi', 'Hello?']) await send('talk', text, { data: { chat: 'c1', text } });
+    expect(await summaries(1)).toEqual(['max_attempts_exceeded 2']);
+  });
+
+  test('for each failed row of Run in Parallel, and for the task that has sent them', async () => {
+    await worker('rows', [node.effect('{{ $json.ref }}')]);
+    const rows = parallelCallers(world).parallel(['a.500.500', 'b.500', 'c'], { queue: 'rows' });
+    await worker('list', [rows], { maxAttempts: 1 });
+    await send('list', 'a');
+    const tasks = (await reports(2)).map(({ task }) => [task?.queue, task?.ref]);
+    expect(tasks).toEqual([
+      ['rows', 'a.500.500'],
+      ['list', null],
+    ]);
   });
 
   test("if it is the workflow's own Error Trigger", async () => {

@@ -112,6 +112,17 @@ describe('if a caller waits', () => {
     expect(host.runs).toHaveLength(1);
   });
 
+  test.each<[string, Refuse, string]>([
+    ['a budget', byBudget(), 'budget_exceeded'],
+    ['a daily quota', async () => atDailyQuota(), 'quota_exceeded'],
+  ])('all rows of a batch that meets %s fail', async (_name, refuse, reason) => {
+    const options = { prefetch: 3, batchSize: 3, batchWaitMs: MINUTE_MS };
+    const host = hostOf(refuse);
+    await world.consume({ ...options, retry: { atDailyQuota: 'hold' } }, host);
+    expect(await resultsOf(await sendRows(9, FAILS))).toMatchObject(Array(9).fill({ reason }));
+    expect(host.runs[0]?.items).toHaveLength(3);
+  });
+
   test('only the rows of a held tenant fail', async () => {
     const refuse = byBudget({ tenant: 'acme' });
     await startWorker(async (item) => (item.tenant === 'acme' ? await refuse(item) : SUCCEEDED));
