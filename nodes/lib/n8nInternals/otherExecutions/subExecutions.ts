@@ -7,7 +7,6 @@ import type {
   RelatedExecution,
 } from 'n8n-workflow';
 
-import { getOrInsert } from '../../../../src/internal';
 import { additionalData } from '../access/context';
 import { n8nService } from '../access/services';
 import type { WorkflowGraph } from '../runData/nodeRuns';
@@ -72,7 +71,8 @@ export function observeSubExecutions(context: object, observer: SubExecutionObse
   const own = additionalData(context);
   const { executeWorkflow } = own;
   if (typeof executeWorkflow !== 'function') return false;
-  const observers = getOrInsert(observersOf, executionKey(context) ?? own, () => []);
+  const key = executionKey(context) ?? own;
+  const observers = observersOf.get(key) ?? [];
   if (observers.push(observer) > 1) return true;
   const observed =
     (outer?: SubExecution): ExecuteWorkflow =>
@@ -116,7 +116,9 @@ export function observeSubExecutions(context: object, observer: SubExecutionObse
         for (const each of observers) each.returned(call);
       }
     };
-  return Reflect.set(own, 'executeWorkflow', observed());
+  const isWrapped = Reflect.set(own, 'executeWorkflow', observed());
+  if (isWrapped) observersOf.set(key, observers);
+  return isWrapped;
 }
 
 interface ActiveExecutions {
