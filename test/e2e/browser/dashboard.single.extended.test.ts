@@ -94,12 +94,12 @@ const send = (queue: string, name: string, count: number) =>
   );
 
 test.each([
-  ['a few tasks wait for their retry', 4, /The last \d+ attempts in/],
+  ['a few tasks wait for their retry', 4, /The last \d+ attempts in/, 'Fix the credential in n8n'],
   // Ten failures make an outage. An eleventh task would become its trial, and end it without Retry now.
-  ['the failures amount to an outage', 10, /keep failing/],
+  ['the failures amount to an outage', 10, /keep failing/, 'correct the credential "mails-10"'],
 ])(
   'after a wrong API key is fixed, Retry now finishes all tasks when %s',
-  async (_when, count, title) => {
+  async (_when, count, title, advice) => {
     const { node, n8n, provider } = world;
     const queue = `mails-${count}`;
     const withKey = (apiKey: string) => ({
@@ -127,7 +127,7 @@ test.each([
     const problem = page.locator('.problem', { hasText: title });
     const retrying = page.locator('tr', { hasText: queue }).locator('[data-title=Retrying]');
     await retrying.getByText(String(count)).waitFor();
-    expect(await problem.innerText()).toMatch(/401.*Fix the credential in n8n/s);
+    expect(await problem.innerText()).toMatch(new RegExp(`401.*${advice}`, 's'));
     const execution = await problem.getByRole('link', { name: 'Execution' }).getAttribute('href');
     expect((await n8n.api.executionEnd(execution?.split('/').at(-1) ?? '')).status).toBe('error');
 
