@@ -26,7 +26,8 @@ export function stoppableTasks(world: SharedN8nFixture) {
       typeVersion: 1,
       parameters: {},
     };
-    const errors = await line('errors', [onError, node.effect('error', '={{ $json.workflow }}')]);
+    const report = node.effect('error', '={{ [$json.workflow.name, $json.task?.reason] }}');
+    const errors = await line('errors', [onError, report]);
     settings.errorWorkflow = errors.id;
     const names = {
       task: 'key',
@@ -66,8 +67,11 @@ export function stoppableTasks(world: SharedN8nFixture) {
   /** Fails a task, and checks that only this task has started the error workflow and that no stopped task sent its mail. */
   async function expectNoLateEffects() {
     await start('fails', [node.stop()], false, { maxAttempts: 1 });
-    await seen('error');
-    expect(world.witness.bodies('error')).toEqual([expect.stringContaining('fails')]);
+    // A wait that has timed out is a dead letter, and so starts the error workflow before any stop.
+    const reports = () =>
+      world.witness.bodies('error').filter((body) => !body.includes('wait_timeout'));
+    await world.witness.waitFor(() => reports().length > 0);
+    expect(reports()).toEqual([expect.stringContaining('fails')]);
     expect(
       [...world.witness.counts().keys()].filter(
         (key) => key.endsWith('/mail') && !key.startsWith('own'),

@@ -38,7 +38,9 @@ beforeAll(async () => {
 });
 
 async function consume(queue: string, nodes: NodeDraft[], links: Parameters<typeof draft>[2]) {
-  const trigger = node.trigger(queue, { prefetch: 20, initialBackoffSeconds: 600 });
+  // A hold for one task's daily quota would keep the other tasks from running.
+  const fields = { prefetch: 20, initialBackoffSeconds: 600, atDailyQuota: 'snooze' };
+  const trigger = node.trigger(queue, fields);
   await publish(world.n8n, draft(queue, [trigger, ...nodes], links));
 }
 
@@ -49,11 +51,11 @@ async function consume(queue: string, nodes: NodeDraft[], links: Parameters<type
 const MAX_WAIT_MS = 600_000;
 
 /** Returns the state of a rejected task, and whether its retry is delayed for as long as the provider asked. */
-async function resultOf(sent: RefusalCase, refusal: RefusalCase, queue: string) {
+async function resultOf(refusal: RefusalCase, queue: string) {
   const { means, waitMs = 0, status } = refusal;
   const isFinal = means === 'too_large' || (means === undefined && status < 500);
   const wanted = isFinal ? 'dead_lettered' : 'retrying';
-  const name = `|${queue}}:task:${taskOf(sent)}`;
+  const name = `|${queue}}:task:${taskOf(refusal)}`;
   const { state, attempts, fence, retry_at: due } = await world.tasks.named(name, wanted);
   // The fencing token is the time at which the lease was acquired, in microseconds.
   const waits =
@@ -70,17 +72,6 @@ const expected = ({ name, means, status }: RefusalCase) => ({
   waits: true,
 });
 
-/**
- * Adjusts a test case for n8n's HTTP Request node, which drops the response headers and keeps only the message of a
- * 429. The retry delay is therefore often lost, and a 503 with a delay only in its headers looks like an ordinary
- * error.
- */
-const withoutHeaders = (refusal: RefusalCase): RefusalCase => ({
-  ...refusal,
-  waitMs: 0,
-  means: refusal.status === 503 && refusal.headers ? undefined : refusal.means,
-});
-
 test('each kind of provider rejection is classified correctly when it comes from the HTTP Request node', async () => {
   await consume(
     'http',
@@ -91,8 +82,8 @@ test('each kind of provider rejection is classified correctly when it comes from
   for (const refusal of refusals) {
     await world.plain.publish('http', { task_id: taskOf(refusal), intent: 'ask' });
   }
-  const results = refusals.map((refusal) => resultOf(refusal, withoutHeaders(refusal), 'http'));
-  expect(await Promise.all(results)).toEqual(refusals.map(withoutHeaders).map(expected));
+  const results = refusals.map((refusal) => resultOf(refusal, 'http'));
+  expect(await Promise.all(results)).toEqual(refusals.map(expected));
 });
 
 /** n8n chat models with a configurable base URL: node type, version, credential type and parameters. */
@@ -143,9 +134,7 @@ test.each(Object.keys(MODELS) as (keyof typeof MODELS)[])(
     for (const refusal of refusals) {
       await world.plain.publish(provider, { task_id: taskOf(refusal), intent: 'ask' });
     }
-    const results = await Promise.all(
-      refusals.map((refusal) => resultOf(refusal, refusal, provider)),
-    );
+    const results = await Promise.all(refusals.map((refusal) => resultOf(refusal, provider)));
     expect(results).toEqual(refusals.map(expected));
     // Read the block counter rather than the current state, because some blocks end after a second.
     const blocked = await withRedis(world.redis, (redis) =>
