@@ -176,7 +176,10 @@ test('a success after a Cancel that ends the execution is neither called back no
   const operator = new Operator({ name: 'a test', withRedis: withRedisOf(world.redis) });
   const name = { queueId: await queueId(), key: 'held' };
   await cancelOneTask(operator, name, END_EXECUTIONS);
-  host.runs[0]?.end(SUCCEEDED);
+  for (const { items, end } of host.runs) {
+    for (const item of items) await report(world, item, { kind: 'complete', result: 'late' });
+    end(SUCCEEDED);
+  }
   expect((await settled(1))[0]?.result.kind).toBe('canceled');
   await receiver.waitFor(1);
   await allCalled();
