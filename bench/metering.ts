@@ -25,10 +25,12 @@
  * - `--shapes <names>`: the shapes to run; all by default
  * - `--rounds 100`: the number of rounds in the cpu measurement
  * - `--baseline unmetered`: the workflow that the cpu measurement compares with; see `BASELINES`
+ * - `--beside <folder>`: run the baseline, by default `metered`, in a second n8n with the built package in this folder
  * - `--tasks 500`: the number of tasks in the rate_limit measurement
  * - `--rpm 150`: the provider's limit in the rate_limit measurement, in requests per minute
  * - `--json`: print only the result
  */
+import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 
 import { n8nVersion } from '../test/support/process/programs';
@@ -42,8 +44,8 @@ import {
 } from '../test/support/workflows/shapes';
 import type { Shape } from '../test/support/workflows/shapes';
 import { runBystander, UNAFFECTED } from '../test/support/workflows/shapes/bystander';
-import { startSwarmWorld, type OwnSwarmWorld } from '../test/support/n8n/swarmWorld';
-import { BASELINES, measureCpu } from './metering/cpu';
+import { REPOSITORY, startSwarmWorld, type OwnSwarmWorld } from '../test/support/n8n/swarmWorld';
+import { type Baseline, BASELINES, measureCpu } from './metering/cpu';
 import { measureRateLimit } from './metering/rateLimit';
 import {
   measureMetered,
@@ -56,9 +58,9 @@ import {
 } from './metering/shapes';
 import { machine, readOptions } from './shared/benchmark';
 
-const { say, rounds, baseline, tasks, rpm, ...lists } = readOptions({
+const { say, rounds, baseline, beside, tasks, rpm, ...lists } = readOptions({
   ...{ parts: '', modes: '', shapes: '' },
-  ...{ rounds: 100, baseline: 'unmetered', tasks: 500, rpm: 150 },
+  ...{ rounds: 100, baseline: '', beside: '', tasks: 500, rpm: 150 },
 });
 
 /** Parses a comma-separated option. An empty value selects all known names. */
@@ -73,9 +75,13 @@ function selected<Name extends string>(
 }
 
 /** Runs a measurement in a fresh n8n, so that triggers from earlier measurements do not consume CPU. */
-async function inWorld<T>(mode: Mode, measure: (world: OwnSwarmWorld) => Promise<T>): Promise<T> {
+async function inWorld<T>(
+  mode: Mode,
+  measure: (world: OwnSwarmWorld) => Promise<T>,
+  packDist = REPOSITORY,
+): Promise<T> {
   const n8n = mode === 'queue' ? { mode, workers: 2 } : { mode: 'single' as const };
-  const world = await startSwarmWorld({ ...n8n, witness: SHAPE_WITNESS });
+  const world = await startSwarmWorld({ ...n8n, packDist, witness: SHAPE_WITNESS });
   try {
     return await measure(world);
   } finally {
@@ -87,14 +93,14 @@ async function measureAllShapes(modes: readonly Mode[], names: readonly string[]
   const pick = (shapes: Record<string, Shape>) =>
     Object.entries(shapes).filter(([name]) => names.includes(name));
   const empty = <Result>(): Results<Result> => ({ measured: [], notAvailable: [], broken: [] });
-  const [metered, beside] = [empty<MeteredResult>(), empty<MeteredResult>()];
+  const [metered, limited] = [empty<MeteredResult>(), empty<MeteredResult>()];
   const unmetered = empty<UnmeteredResult>();
   const bystanders = empty<{ misses: string[] }>();
   for (const mode of modes) {
     await inWorld(mode, async (world) => {
       const place = { world, mode, say };
       await measureShapes(place, pick(METERED), measureMetered, metered);
-      await measureShapes(place, pick(BESIDE_LIMITED_MODEL), measureMetered, beside);
+      await measureShapes(place, pick(BESIDE_LIMITED_MODEL), measureMetered, limited);
       await measureShapes(place, pick(UNMETERED), measureUnmetered, unmetered);
       const stage = await startStage(world, 'bystander');
       const found = await runBystander(stage).finally(() => stage.provider.stop());
@@ -104,12 +110,12 @@ async function measureAllShapes(modes: readonly Mode[], names: readonly string[]
   }
   const total = (side: 'answered' | 'counted') =>
     metered.measured.reduce((sum, { requests }) => sum + requests[side], 0);
-  const groups = [metered, beside, unmetered, bystanders];
+  const groups = [metered, limited, unmetered, bystanders];
   return {
     counted_vs_answered: total('counted') / total('answered'),
     requests: { answered: total('answered'), counted: total('counted') },
     shapes: metered.measured,
-    beside_limited_model: beside.measured,
+    beside_limited_model: limited.measured,
     unmetered_shapes: unmetered.measured,
     bystanders: bystanders.measured,
     not_available: groups.flatMap(({ notAvailable }) => notAvailable),
@@ -119,18 +125,32 @@ async function measureAllShapes(modes: readonly Mode[], names: readonly string[]
   };
 }
 
+async function measureCpuIn(own: OwnSwarmWorld, against: Baseline) {
+  if (!beside) return await measureCpu(own, rounds, against);
+  const folder = resolve(beside);
+  const versions = `${folder}/dist/nodes/lib/forms/versions.js`;
+  const { CURRENT_VERSION: version } = (await import(versions)) as { CURRENT_VERSION: number };
+  return await inWorld(
+    'regular',
+    (world) => measureCpu(own, rounds, against, { world, version }),
+    folder,
+  );
+}
+
 async function main(): Promise<void> {
   const parts = selected('parts', ['shapes', 'cpu', 'rate_limit']);
   const modes = selected('modes', ['regular', 'queue']);
   const all = { ...METERED, ...BESIDE_LIMITED_MODEL, ...UNMETERED };
   const names = selected('shapes', Object.keys(all));
   if (!(rounds >= 4)) throw new Error('--rounds must be at least 4.');
-  const against = BASELINES.find((name) => name === baseline);
+  const against = BASELINES.find(
+    (name) => name === (baseline || (beside ? 'metered' : 'unmetered')),
+  );
   if (!against) throw new Error(`--baseline must be one of ${BASELINES.join(', ')}.`);
 
   const shapes = parts.includes('shapes') ? await measureAllShapes(modes, names) : undefined;
   const cpu = parts.includes('cpu')
-    ? await inWorld('regular', (world) => measureCpu(world, rounds, against))
+    ? await inWorld('regular', (world) => measureCpuIn(world, against))
     : undefined;
   const rateLimit = parts.includes('rate_limit')
     ? await inWorld('regular', (world) => measureRateLimit(world, tasks, rpm))

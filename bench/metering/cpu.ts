@@ -42,6 +42,13 @@ const WARM_UP_SHARE = 0.15;
 export const BASELINES = ['unmetered', 'rate_limited', 'version_3', 'metered'] as const;
 export type Baseline = (typeof BASELINES)[number];
 
+/** An n8n with another build of the package, in which the metered workflow runs as the baseline. */
+export interface OtherBuild {
+  readonly world: OwnSwarmWorld;
+  /** The newest node version of that build. */
+  readonly version: number;
+}
+
 type Side = 'metered' | 'baseline';
 /** CPU time per execution, ms. */
 type CpuTime = Record<'process' | 'mainThread', number>;
@@ -52,17 +59,25 @@ const mean = (values: readonly number[]) => values.reduce((a, b) => a + b, 0) / 
 /** Approximates the 97.5 % quantile of Student's t distribution, for three or more degrees of freedom. */
 const studentT = (degrees: number) => 1.96 + 2.4 / degrees + 3.6 / degrees ** 2;
 
-export async function measureCpu(world: OwnSwarmWorld, rounds: number, baseline: Baseline) {
-  const stage = await startStage(world, 'cpu');
-  const { provider } = stage;
+export async function measureCpu(
+  own: OwnSwarmWorld,
+  rounds: number,
+  baseline: Baseline,
+  other?: OtherBuild,
+) {
+  const worlds = { metered: own, baseline: other?.world ?? own };
+  const stage = await startStage(own, 'cpu');
+  const stages = { metered: stage, baseline: other ? await startStage(other.world, 'cpu') : stage };
+  const providers = new Set([stage.provider, stages.baseline.provider]);
   // These limits are never reached. They make the mock send rate limit headers for the limiter to process, as a real
   // provider does.
-  provider.configure({ requestsPerMinute: 1e6, tokensPerMinute: 1e10 });
+  for (const provider of providers)
+    provider.configure({ requestsPerMinute: 1e6, tokensPerMinute: 1e10 });
   const kindOf = (side: Side): Baseline => (side === 'metered' ? side : baseline);
   let turns = 0;
 
   async function publishSide(side: Side): Promise<void> {
-    const flow = new Flow(stage, TEXT);
+    const flow = new Flow(stages[side], TEXT);
     const root = bareAgent(flow);
     const model = ai('Model', 'lmChatOpenAi', 1.3, { model: byId('gpt-5-mini') }, 'openAiApi');
     const parent = kindOf(side) === 'rate_limited' ? limitedModel(flow, root) : root;
@@ -70,24 +85,26 @@ export async function measureCpu(world: OwnSwarmWorld, rounds: number, baseline:
     calculator(flow, root);
     const meterRequests = ['metered', 'version_3'].includes(kindOf(side));
     const trigger = flow.node.trigger(`cpu-${side}`, { prefetch: PREFETCH, meterRequests });
-    await flow.publish(kindOf(side) === 'version_3' ? atVersion(trigger, 3) : trigger);
+    const version = side === 'baseline' && (baseline === 'version_3' ? 3 : other?.version);
+    await flow.publish(version ? atVersion(trigger, version) : trigger);
   }
 
-  async function cpuTime(): Promise<CpuTime> {
+  async function cpuTime(world: OwnSwarmWorld): Promise<CpuTime> {
     const pid = world.n8n.pid('main');
     return { process: await cpuMsOf(pid), mainThread: await cpuMsOf(pid, 'main') };
   }
 
   async function turn(side: Side): Promise<CpuTime> {
     turns += 1;
+    const [world, { provider }] = [worlds[side], stages[side]];
     const queue = `cpu-${side}`;
     const keys = Array.from({ length: TASKS_PER_TURN }, (_, index) => `${turns}-${index}`);
     const requests = keys.length * REQUESTS_PER_TASK;
-    const [before, first] = [await cpuTime(), provider.calls.length];
+    const [before, first] = [await cpuTime(world), provider.calls.length];
     await sendTasks(world, queue, keys);
     await provider.waitFor((calls) => calls.length >= first + requests, 120_000);
     const { done, counted } = await endOfTasks(world, queue, keys);
-    const after = await cpuTime();
+    const after = await cpuTime(world);
     if (done < keys.length || counted !== (kindOf(side) === 'unmetered' ? 0 : requests)) {
       throw new Error(`In ${queue}, ${done} tasks are done and ${counted} requests counted`);
     }
@@ -111,7 +128,7 @@ export async function measureCpu(world: OwnSwarmWorld, rounds: number, baseline:
     while (all.length < warmUp + rounds) all.push(await round(all.length));
     return summarise(all.slice(warmUp), baseline, warmUp);
   } finally {
-    await provider.stop();
+    for (const provider of providers) await provider.stop();
   }
 }
 
