@@ -69,7 +69,7 @@ test.concurrent(
       ],
       { trigger: { maxAttempts: 100 } },
     );
-    const keys = [...'abcd'];
+    const keys = ['a', 'b', 'c', 'd'];
     await Promise.all(keys.map((one) => flow.send(one)));
     await eventually(async () => {
       const problems = new ProblemFinder().find(await collectSnapshot(world.redis, undefined));
