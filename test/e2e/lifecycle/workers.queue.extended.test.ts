@@ -44,12 +44,9 @@ beforeAll(async () => {
     bull = await connectPlainRedis(redisServer.url, 'bull');
     all.onStop(() => bull.close());
     inspector = await freePort();
-    const env = {
-      NODE_OPTIONS: `--inspect-port=127.0.0.1:${inspector}`,
-      // How often n8n looks for jobs whose lock has expired, in ms. Do not shorten the locks: on a busy machine, n8n
-      // would fail the executions of a worker that is only slow.
-      QUEUE_WORKER_STALLED_INTERVAL: '5000',
-    };
+    // Do not shorten n8n's locks or its interval between checks for stalled jobs. A worker locks a job only after it has
+    // taken it, and on a busy machine it may first spend ten seconds loading the nodes of another job.
+    const env = { NODE_OPTIONS: `--inspect-port=127.0.0.1:${inspector}` };
     const answer = async (key: string) => {
       await held.get(key.replace(/-\d+$/, ''))?.released;
       return 200;
