@@ -19,7 +19,7 @@ import { findNote, notesIn } from './notes';
  * repeats their words.
  *
  * @param first what the failed node has sent
- * @param except a node whose output is no data
+ * @param except a node whose runs are left out
  */
 export function taskDataIn(
   record: ExecutionRecord | undefined,

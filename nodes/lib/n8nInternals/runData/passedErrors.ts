@@ -111,7 +111,7 @@ export class PassedErrors {
     const errorOutput = new Set(
       node.onError === 'continueErrorOutput' ? task.data?.main?.at(-1) : [],
     );
-    // The errors that a sub-workflow has returned are listed under its own nodes.
+    // Ignore the errors that a sub-workflow has returned. They are already listed for the nodes that failed inside it.
     const returned = isCall(node.type) ? returnedErrorsIn() : this.returned;
     return itemsOf(run).flatMap((item): PassedError | [] => {
       const error = errorIn(item, run, node, returned);
