@@ -236,7 +236,7 @@ function createRuns(
   const runBatcher = new RunBatcher(
     settings,
     () => autoPrefetch.prefetch,
-    (runs, batcher) => void startRuns(host, runs, () => batcher.isClosed),
+    (runs, batcher) => void startRuns(host, runs, batcher),
   );
   controls.onChange((isPaused) => runBatcher.setPaused(isPaused));
   return { settings, queueId, emit, signer: signerOf(redis), taskLeases, runBatcher };

@@ -1,4 +1,6 @@
 import { ClosedError, messageOf } from '../../../base/core/errors';
+import { currentTime } from '../../../base/core/time';
+import { sleep } from '../../../base/core/timers';
 import type { ConsumerSettings } from '../../../base/domain/settings';
 import type { DeliveryItem, RunHost } from '../../../base/domain/host';
 import type { EmitEvent } from '../../../base/domain/events';
@@ -24,6 +26,8 @@ export class Run {
   readonly over: Promise<void>;
   /** Resolves if the execution succeeds, even after the task timeout. */
   readonly succeeded: Promise<void>;
+  /** The task's timeout or deadline, whichever comes first, as Unix time in ms. */
+  readonly dueAt: number;
   private decide!: (result: RunResult) => void;
   private fail!: (error: Error) => void;
   private finish!: () => void;
@@ -43,7 +47,9 @@ export class Run {
     readonly item: DeliveryItem,
     limitMs: number,
     taskTimeoutMs: number,
+    deadline = Infinity,
   ) {
+    this.dueAt = Math.min(currentTime() + limitMs, deadline);
     this.result = new Promise((resolve, reject) => {
       this.decide = resolve;
       this.fail = reject;
@@ -84,14 +90,20 @@ export class Run {
 }
 
 /**
- * Starts one execution for a batch of tasks. If it fails, each task without an outcome is immediately rerun in its own
- * execution, under the same lease. n8n processes all items of a node together, so one bad item fails the whole batch:
- * with 10 % bad items, 93 % of batches of 25 would fail.
+ * The share of its remaining time that a task of a failed batch may spend on the service's Retry-After. A longer wait is
+ * skipped, because it may be meant for another task. If the rerun is refused too, the task is snoozed without a slot.
+ */
+const MAX_WAIT_SHARE = 1 / 4;
+
+/**
+ * Starts one execution for a batch of tasks. If it fails, each task without an outcome is rerun in its own execution,
+ * under the same lease. n8n processes all items of a node together, so one bad item fails the whole batch: with 10 % bad
+ * items, 93 % of batches of 25 would fail.
  */
 export async function startRuns(
   host: RunHost,
   runs: readonly Run[],
-  isClosed: () => boolean,
+  batcher: RunBatcher,
 ): Promise<void> {
   const end = await new Promise<RunEnd>((resolve, reject) => {
     // Do not inline `fail`. V8 allocates a function literal that is assigned to a property in the old generation, where
@@ -105,9 +117,13 @@ export async function startRuns(
     for (const run of runs) run.end(end);
     return;
   }
+  const { retryAfterMs } = end.error;
   const again = async (run: Run): Promise<void> => {
+    if (retryAfterMs && retryAfterMs <= MAX_WAIT_SHARE * (run.dueAt - currentTime())) {
+      await batcher.delay(run, retryAfterMs);
+    }
     if (!run.unsettled) run.end(end);
-    else if (isClosed()) run.abandon();
+    else if (batcher.isClosed) run.abandon();
     else run.end(await startOne(host, [run]));
   };
   await Promise.all(runs.map(again));
@@ -146,6 +162,8 @@ export class RunBatcher {
   private readonly open = new Map<string, { runs: Run[]; timer: NodeJS.Timeout }>();
   /** The number of tasks in all open batches. */
   private waiting = 0;
+  /** Ends the waits of `delay`. */
+  private readonly delays = new Set<AbortController>();
   private closed = false;
   private isPaused = false;
 
@@ -177,6 +195,16 @@ export class RunBatcher {
     }
   }
 
+  /** Waits for `ms`, or until the task has a result, or the batcher pauses or closes. */
+  async delay(run: Run, ms: number): Promise<void> {
+    if (this.isClosed) return;
+    const delay = new AbortController();
+    this.delays.add(delay);
+    await Promise.race([sleep(ms, delay.signal), run.result]);
+    delay.abort();
+    this.delays.delete(delay);
+  }
+
   get isClosed(): boolean {
     return this.closed || this.isPaused;
   }
@@ -195,6 +223,7 @@ export class RunBatcher {
   }
 
   private abandonAll(): void {
+    for (const delay of this.delays) delay.abort();
     for (const key of this.open.keys()) for (const run of this.take(key)) run.abandon();
   }
 
@@ -301,6 +330,7 @@ export class LeasedRun {
       itemOf(loaded, swarm, task.delivery),
       runTimeLeft(task, ctx.settings),
       taskTimeoutMs,
+      task.deadline,
     );
     this.run = run;
     if (this.earlyOutcome) {

@@ -75,6 +75,8 @@ interface KeptLease {
   hasBegun(): boolean;
   /** How many heartbeat checks in a row the execution's process has failed. */
   missedHeartbeats?: number;
+  /** Whether the previous renewal found that the execution had failed. */
+  wasIdle?: boolean;
 }
 
 /**
@@ -301,12 +303,15 @@ export class TaskLeases extends Renewals<KeptLease> {
       if (this.find(key) !== kept) return;
       const [result, outcome, outcomeData = ''] = replies[index] ?? [];
       kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
+      // Give n8n until the next renewal to report a failure, because only its report has the error's Retry-After.
+      const staysIdle = result === 'idle' && kept.wasIdle;
+      kept.wasIdle = result === 'idle';
       if (result === 'restored') {
         lists.leased([kept.task]);
         ids.addByContent(kept.task).catch(() => undefined);
       }
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData));
-      else if (result === 'idle') kept.idle('the execution failed');
+      else if (staysIdle) kept.idle('the execution failed');
       else if (kept.missedHeartbeats === MAX_MISSED_HEARTBEATS)
         kept.idle('its n8n process stopped responding');
       else if (result === 'lost') {

@@ -82,6 +82,31 @@ test.concurrent('with metering, the task obeys the Retry-After of a sub-workflow
   await expectSnooze('metered', await worker('metered', (flow) => call(flow, ask)));
 });
 
+test.concurrent(
+  "a failed batch waits for the service's Retry-After before its tasks rerun",
+  async () => {
+    let [opensAt, refused] = [Infinity, 0];
+    const server = await listenOnLoopback(async (incoming, response) => {
+      await readBody(incoming);
+      opensAt = Math.min(opensAt, Date.now() + 10_000);
+      if (Date.now() >= opensAt) return sendJson(response, 200, {});
+      refused += 1;
+      sendJson(response, 429, {}, { 'retry-after': '10' });
+    });
+    world.onStop(() => server.stop());
+    const flow = await worker(
+      'batch',
+      (made) => made.append(request({ parameters: { url: server.url } })),
+      {
+        trigger: { batchSize: 2, batchWaitMs: 60_000 },
+      },
+    );
+    const done = { state: 'done', starts: [] };
+    expect(await Promise.all([flow.run('a'), flow.run('b')])).toMatchObject([done, done]);
+    expect(refused).toBe(2);
+  },
+);
+
 test.concurrent.each([true, false])(
   "a model's rejected key never repeats a mail (metering: %s)",
   async (meterRequests) => {

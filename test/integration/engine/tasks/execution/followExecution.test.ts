@@ -156,6 +156,36 @@ test('a task whose worker died is retried, even if n8n never reports the end of 
   expect(result).toMatchObject({ kind: 'retried', counts: true });
 });
 
+describe('after a batch has failed on a worker', () => {
+  async function failBatch() {
+    const consumer = await consume({ batchSize: 2, batchWaitMs: HOUR_MS, leaseMs: 3 * LEASE_MS });
+    await publish('a', 'b');
+    await (await begin(consumer)).ended(FAILED);
+    return consumer;
+  }
+
+  test('its tasks rerun, even if n8n never notifies the trigger', async () => {
+    const { host } = await failBatch();
+    await host.started(3);
+    expect(host.runs.map(({ items }) => items.length)).toEqual([2, 1, 1]);
+  });
+
+  test("its tasks obey Retry-After, even if a lease renewal comes before n8n's report", async () => {
+    const { host } = await failBatch();
+    const nextRenewal = async () => {
+      const readExpiry = async () =>
+        Math.min(...(await tasks()).map((task) => Number(task.lease_until)));
+      const before = await readExpiry();
+      await eventually(async () => expect(await readExpiry()).toBeGreaterThan(before));
+    };
+    await nextRenewal();
+    host.runs[0]?.end(failure({ httpStatus: 429, retryAfterMs: 300_000 }));
+    await nextRenewal();
+    await nextRenewal();
+    expect(host.runs).toHaveLength(1);
+  });
+});
+
 test('a dead letter records the execution IDs of its last and earlier attempts', async () => {
   const consumer = await consume({ retry: { attempts: 2, baseMs: 0 }, waitLimitMs: 1000 });
   const ends = [FAILED, FAILED, STOPPED, { kind: 'waiting' } as const];
