@@ -27,8 +27,12 @@ export const APP_NODES = {
     table: byId('tbl1'),
     columns,
   }),
+  Box: node('box', 1, 'boxOAuth2Api', { operation: 'download', fileId: '1' }),
+  ClickUp: node('clickUp', 1, 'clickUpApi', { operation: 'delete', id: '1' }),
+  Coda: node('coda', 1.1, 'codaApi', { operation: 'getRow', docId: 'd', tableId: 't', rowId: 'r' }),
   Code: node('code', 2, undefined, { jsCode: 'return []' }),
   'Data Table': node('dataTable', 1, undefined, { dataTableId: byId('t'), columns }),
+  DeepL: node('deepL', 1, 'deepLApi', { text: TEXT, translateTo: 'DE' }),
   Discord: node('discord', 2, 'discordWebhookApi', { authentication: 'webhook', content: TEXT }),
   Drive: node('googleDrive', 3, 'googleDriveOAuth2Api', {
     operation: 'download',
@@ -101,6 +105,11 @@ export const APP_NODES = {
     phoneNumberId: '1',
     recipientPhoneNumber: '2',
     textBody: TEXT,
+  }),
+  Wise: node('wise', 1, 'wiseApi', { resource: 'profile', operation: 'getAll' }),
+  'Workspace Admin': node('gSuiteAdmin', 1, 'gSuiteAdminOAuth2Api', {
+    operation: 'delete',
+    userId: byId('1'),
   }),
   YouTube: node('youTube', 1, 'youTubeOAuth2Api', {
     resource: 'video',

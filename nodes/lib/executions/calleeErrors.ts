@@ -13,6 +13,7 @@ import {
   itemsOf,
   lenientNodes,
   returnedErrorsIn,
+  returnedKeyOf,
   storeReturnedErrors,
   withCauses,
 } from '../n8nInternals/runData/ownErrors';
@@ -31,17 +32,17 @@ export function tellCallerOfErrors(context: IExecuteFunctions): void {
   if (!flow) return;
   beforeSavingSuccess(context, ({ data }) => {
     const errors = returnedErrorsIn(flow);
-    for (const { json, error } of returnedItems(data, nodesOfWorkflow(context))) {
-      if (error) errors.set(json, error);
+    for (const { key, error } of returnedItems(data, nodesOfWorkflow(context))) {
+      if (error) errors.set(key, error);
       // If this item was the error of an earlier call, this sub-workflow has handled it by passing it through.
-      else errors.delete(json);
+      else errors.delete(key);
     }
     storeReturnedErrors(flow, errors);
   });
 }
 
 interface ReturnedItem {
-  readonly json: object;
+  readonly key: object | string;
   readonly error: readonly unknown[] | undefined;
 }
 
@@ -57,8 +58,8 @@ function returnedItems(record: ExecutionRecord, nodes: readonly INode[]): Return
     );
   const first = items.find(({ error }) => error);
   const areOwn = node && first?.error && !isPassedOn(first.item, first.error, node, runs, lenient);
-  return items.map(({ item: { json }, error }) => ({
-    json,
+  return items.map(({ item, error }) => ({
+    key: returnedKeyOf(item),
     error: areOwn && error ? [{ node }, ...withCauses(error, record)] : undefined,
   }));
 }

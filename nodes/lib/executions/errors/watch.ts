@@ -1,12 +1,19 @@
 import type { IExecuteFunctions, INode, INodeExecutionData, INodeType } from 'n8n-workflow';
 
-import { fieldsIn, messageOf, perObject, type TaskData } from '../../../../src/internal';
+import {
+  fieldsIn,
+  getOrInsert,
+  messageOf,
+  perObject,
+  type TaskData,
+} from '../../../../src/internal';
 import { isRunnerFailure } from '../../n8nInternals/access/n8nTexts';
 import { safely } from '../../n8nInternals/access/safely';
 import { withExecute } from '../../n8nInternals/access/withExecute';
 import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecord';
 import { errorsWith, recordOf } from '../../n8nInternals/runData/nodeRuns';
 import {
+  hasNoData,
   isCall,
   isErrorItem,
   messageIn,
@@ -76,6 +83,19 @@ const watching = perObject((type: INodeType) =>
   }),
 );
 
+interface Output {
+  readonly item: INodeExecutionData;
+  /** The index of the input item that it derives from, if known. */
+  readonly index: number | undefined;
+}
+
+/** If a node has not paired an item, pairs it by position, as n8n will after the run. */
+const withInputIndexes = (items: readonly INodeExecutionData[], inputCount: number): Output[] =>
+  items.map((item, at) => {
+    const [pair] = [item?.pairedItem ?? (items.length === inputCount ? at : undefined)].flat();
+    return { item, index: typeof pair === 'number' ? pair : pair?.item };
+  });
+
 /** The errors of one node run. */
 class NodeErrors {
   private readonly notes: ErrorNote[];
@@ -102,18 +122,18 @@ class NodeErrors {
   }
 
   noteOutput(items: readonly INodeExecutionData[]): void {
-    const failed = items
-      .filter((item) => item?.error ?? isErrorItem(item?.json ?? {}))
+    const outputs = withInputIndexes(items, this.context.getInputData().length);
+    const failed = outputs
+      .filter(({ item }) => item?.error ?? isErrorItem(item?.json ?? {}))
       .slice(0, MAX_NOTES);
-    if (failed.length === 0) return this.noteConcealed(items);
+    if (failed.length === 0) return this.noteConcealed(outputs);
     const node = this.context.getNode();
     const read = new Map<string, ErrorNote>();
-    for (const item of failed) {
+    for (const { item, index } of failed) {
       const text = messageIn(item);
-      const [pair] = [item.pairedItem].flat();
-      const index = typeof pair === 'number' ? pair : pair?.item;
       // Without facts of its own, a known message is that of an earlier node or a sub-workflow.
-      const isNews = item.error ?? this.requests.failureOf(index) ?? !findNote(this.notes, text);
+      const hasFacts = typeof item.error === 'object' || !!this.requests.failureOf(index);
+      const isNews = hasFacts || !findNote(this.notes, text);
       // Different errors can have the same message. A needless retry is better than a needless dead letter.
       const isSettled = (read.get(text ?? '')?.diagnosis.condition ?? 'ordinary') !== 'ordinary';
       if (text === undefined || !isNews || isSettled) continue;
@@ -122,17 +142,26 @@ class NodeErrors {
     for (const note of read.values()) addNote(this.notes, note);
   }
 
-  /** When a Data Table node continues after a failed query, it outputs its input instead of an error. */
-  private noteConcealed(items: readonly INodeExecutionData[]): void {
-    const [request, flow] = [this.requests.failureOf(), flowContextOf(this.context)];
-    if (!request || !flow) return;
+  /**
+   * Some nodes output no error when they continue after a failed request: Data Table outputs its input, and Coda an empty
+   * item. Code is exempt, because its author has handled the failure.
+   */
+  private noteConcealed(outputs: readonly Output[]): void {
+    const flow = flowContextOf(this.context);
+    const rejected = outputs.filter(({ index }) => this.requests.failureOf(index)?.isThrown);
+    if (!flow || rejected.length === 0) return;
     const node = this.context.getNode();
-    if (kindOf(node) !== 'dataTable') return;
+    if (isCode(node)) return;
     const inputs = new Set(this.context.getInputData().flatMap((item) => [item, item.json]));
-    const { message, diagnosis } = this.read(node, '', [request.error]);
+    const read = new Map<unknown, ErrorNote>();
     const errors = returnedErrorsIn(flow);
-    for (const item of items.filter(({ json }) => inputs.has(json)))
-      errors.set(item, [{ message, [DIAGNOSIS]: diagnosis }]);
+    for (const { item, index } of rejected) {
+      const isResult = !inputs.has(item.json) && !hasNoData(item.json);
+      if (isResult) continue;
+      const error = this.requests.failureOf(index)?.error;
+      const note = getOrInsert(read, error, () => this.read(node, '', [error], index));
+      errors.set(item, [{ message: note.message, [DIAGNOSIS]: note.diagnosis }]);
+    }
     storeReturnedErrors(flow, errors);
   }
 

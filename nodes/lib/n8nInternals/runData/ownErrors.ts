@@ -44,15 +44,28 @@ const ERROR_FIELDS = [
   ...['description', 'item', 'httpCode', 'errorCode', 'fields'],
 ];
 
-export const isErrorItem = (json: Fields): boolean =>
-  Boolean(json.error) && Object.keys(json).every((name) => ERROR_FIELDS.includes(name));
+export const hasNoData = (json: Fields): boolean =>
+  Object.keys(json).every((name) => ERROR_FIELDS.includes(name));
+
+export const isErrorItem = (json: Fields): boolean => Boolean(json.error) && hasNoData(json);
+
+/** Some nodes, such as ClickUp, put a message in `item.error` instead of an exception. n8n then empties the item's JSON. */
+const errorFieldOf = ({ json, error }: INodeExecutionData): unknown =>
+  json.error ?? stringIn(error);
 
 /**
  * Maps items that look like data to the objects that describe their errors. For an item that a sub-workflow has
- * returned, the key is its `json`, because the calling node copies the item. For an input that a Data Table node has
- * output instead of an error, the key is the item, because other nodes' items have the same `json`.
+ * returned, the key is `returnedKeyOf`. For an item that a node has output instead of an error, the key is the item,
+ * because other nodes' items may have the same `json`.
  */
-export type ReturnedErrors = ReadonlyMap<object, readonly unknown[]>;
+export type ReturnedErrors = ReadonlyMap<object | string, readonly unknown[]>;
+
+/**
+ * Identifies a sub-workflow's item in its caller. The calling node copies the item, but keeps its `json`. If the item
+ * has an `error`, n8n replaces the `json` too, so the message must serve.
+ */
+export const returnedKeyOf = (item: INodeExecutionData): object | string =>
+  (item.error && messageIn(item)) ?? item.json;
 
 const RETURNED = 'agentSwarmReturnedErrors';
 
@@ -78,19 +91,19 @@ export function errorIn(
   const { json } = item;
   // If the node threw, n8n has passed its input on.
   if (task.error) return [task.error];
-  const hidden = returned.get(isCall(node.type) ? json : item);
+  const hidden = returned.get(isCall(node.type) ? returnedKeyOf(item) : item);
   if (hidden) return hidden;
   if (isAgent(node.type) && wordingsOf('agentStopped').includes(json.output as string))
     return [json.output];
-  if (node.onError === 'stopWorkflow' || !json.error) return undefined;
+  if (node.onError === 'stopWorkflow' || !errorFieldOf(item)) return undefined;
   const isError =
-    isErrorItem(json) ||
+    hasNoData(json) ||
     (node.onError === 'continueErrorOutput' && task.data?.main?.at(-1)?.includes(item));
   return isError ? partsOfError(item) : undefined;
 }
 
-/** Returns the objects that describe the error in an item. */
-export const partsOfError = ({ error, json }: INodeExecutionData): unknown[] => [
+/** Returns the objects that describe the error in an item. Some nodes return such an item without `json`. */
+export const partsOfError = ({ error, json = {} }: Partial<INodeExecutionData>): unknown[] => [
   error,
   json.error,
   json.details,
@@ -109,8 +122,10 @@ export const withCauses = (error: readonly unknown[], record: IRunExecutionData)
   ...errorsWith(record, firstIn(error, stringIn)),
 ];
 
-const textOf = ({ json: { error } }: INodeExecutionData): unknown =>
-  typeof error === 'string' ? error : fieldsIn(error).message;
+function textOf(item: INodeExecutionData): unknown {
+  const error = errorFieldOf(item);
+  return typeof error === 'string' ? error : fieldsIn(error).message;
+}
 
 /** Nodes of one kind, such as a request and its fallback, can fail with the same message. */
 const kindOf = (type: string): string => (type.includes('langchain.') ? 'ai' : type);
@@ -136,7 +151,7 @@ export function isPassedOn(
   lenient: readonly LenientNode[],
 ): boolean {
   const text = textOf(item);
-  if (text === undefined || !error.includes(item.json.error)) return false;
+  if (text === undefined || !error.includes(errorFieldOf(item))) return false;
   const origin = originsIn(runs).get(text);
   const type = lenient.find(({ name }) => name === origin)?.type ?? '';
   return kindOf(type) !== kindOf(node.type);

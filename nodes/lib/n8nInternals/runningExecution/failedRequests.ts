@@ -1,12 +1,14 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { fieldsIn } from '../../../../src/internal';
+import { type Fields, fieldsIn } from '../../../../src/internal';
 import { wrapMethod } from '../access/wrapMethod';
-import { interceptRequests } from './requestHelpers';
+import { interceptRequests, wantsFullResponse } from './requestHelpers';
 
 export interface FailedRequest {
-  /** What the call has thrown, or a response that reports an error despite its status. */
+  /** What the call has thrown, or a response that reports an error. */
   readonly error: unknown;
+  /** False for a response, which the node may treat as data. */
+  readonly isThrown: boolean;
   /** The data of the request. */
   readonly sent?: unknown;
 }
@@ -20,16 +22,16 @@ export class FailedRequests {
   constructor(context: IExecuteFunctions) {
     const isWrapped = interceptRequests(context, async (call) => {
       const { body, qs, form } = call.options;
-      const note = (error: unknown) => {
-        this.last = error ? { error, sent: [body, qs, form] } : undefined;
+      const note = (error: unknown, isThrown: boolean) => {
+        this.last = error ? { error, isThrown, sent: [body, qs, form] } : undefined;
         this.byItem.set(call.itemIndex, this.last);
       };
       try {
         const response = await call.send();
-        note(errorInResponse(response));
+        note(errorInResponse(response, call.options), false);
         return response;
       } catch (error) {
-        note(error);
+        note(error, true);
         throw error;
       }
     });
@@ -50,7 +52,7 @@ export class FailedRequests {
         try {
           return await original();
         } catch (error) {
-          this.last = { error };
+          this.last = { error, isThrown: true };
           throw error;
         }
       });
@@ -59,9 +61,11 @@ export class FailedRequests {
   }
 }
 
-/** Slack and GraphQL servers report errors with HTTP 200. */
-function errorInResponse(response: unknown): object | undefined {
-  const { ok, error, errors } = fieldsIn(response);
+function errorInResponse(response: unknown, options: Fields): object | undefined {
+  const { statusCode, headers, body, ok, error, errors } = fieldsIn(response);
+  // Some nodes check the status themselves, and throw an error without the response's headers.
+  if (wantsFullResponse(options) && Number(statusCode) >= 400) return { statusCode, headers, body };
+  // Slack and GraphQL servers report errors with HTTP 200.
   const hasFailed = ok === false || (Array.isArray(errors) && errors.length > 0);
   return hasFailed ? { body: { error, errors } } : undefined;
 }
