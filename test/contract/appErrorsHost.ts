@@ -104,7 +104,7 @@ function prepare(context: N8n.IExecuteFunctions, url: string, fault: N8nFault | 
   context.startJob = async () => ({ ok: false, error: errorOf(fault) }) as never;
 }
 
-const secretsFor = (type: string, url: string, port: number) => ({
+const secretsFor = (type: string, url: string, port: number, refreshToken = 'r') => ({
   ...{ host: type === 'supabase' ? url : '127.0.0.1', port, database: 'd' },
   ...{ user: 'u', username: 'u', password: 'p', accessToken: 't', region: 'us-east-1' },
   ...{ baseUrl: url, server: url, webhookUri: url, graphApiBaseUrl: url },
@@ -112,7 +112,7 @@ const secretsFor = (type: string, url: string, port: number) => ({
   accessTokenUrl: `${url}/token`,
   oauthTokenData: {
     access_token: 'a',
-    refresh_token: 'r',
+    refresh_token: refreshToken,
     token_type: 'Bearer',
     instance_url: url,
   },
@@ -160,13 +160,14 @@ async function execute(run: AppRun, port: number, fault?: N8nFault): Promise<N8n
     ...{ id: 'w', nodes, connections, active: true, nodeTypes: typesWith(app) },
     settings: { executionOrder: 'v1' },
   });
+  const refreshToken = run.fault.kind === 'oauth' ? run.fault.refreshToken : undefined;
   const nothing = async () => undefined;
   const additional = {
     ...{ executionId: '1', currentNodeExecutionIndex: 0, variables: {} },
     ...{ webhookWaitingBaseUrl: url, formWaitingBaseUrl: url, instanceBaseUrl: url },
     hooks: new ExecutionLifecycleHooks('trigger', '1', { id: 'w', nodes } as never),
     credentialsHelper: {
-      getDecrypted: async () => secretsFor(type, url, port),
+      getDecrypted: async () => secretsFor(type, url, port, refreshToken),
       authenticate: async (_secrets: unknown, _type: string, options: Record<string, unknown>) =>
         type === 'awsSes' ? { ...options, url } : (addressTo(url, options), options),
       getParentTypes: (kind: string) => (kind.includes('OAuth2') ? ['oAuth2Api'] : []),

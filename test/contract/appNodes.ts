@@ -56,6 +56,10 @@ export const APP_NODES = {
     authentication: 'appToken',
     email: 'a@example.com',
   }),
+  'HubSpot with OAuth': node('hubspot', 2.1, 'hubspotOAuth2Api', {
+    authentication: 'oAuth2',
+    email: 'a@example.com',
+  }),
   Linear: node('linear', 1.1, 'linearApi', { operation: 'get', issueId: '1' }),
   MySQL: node('mySql', 2.5, 'mySql', query),
   Notion: node('notion', 2.2, 'notionApi', { resource: 'user', operation: 'get', userId: 'u' }),

@@ -11,7 +11,13 @@ export type MockServer =
       readonly headers?: Readonly<Record<string, string>> | undefined;
     }
   /** Rejects the access token, and answers the request for a new one with this error. */
-  | { readonly kind: 'oauth'; readonly status: number; readonly body: object }
+  | {
+      readonly kind: 'oauth';
+      readonly status: number;
+      readonly body: object;
+      /** The refresh token in the node's credential. */
+      readonly refreshToken?: string;
+    }
   | { readonly kind: 'stopped' | 'silent' | 'hangsUp' | 'resets' | 'cutsOff' }
   /** `at` is the command that gets `reply`. */
   | { readonly kind: 'smtp' | 'ftp'; readonly at: string; readonly reply: string }

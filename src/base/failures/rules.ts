@@ -25,7 +25,7 @@ export const UNHANDLED_FAILURES = 'failed, and nothing is connected to the Faile
 
 /* With On Error set to continue, the nodes of databases and mail servers output a message without its code. */
 const LOGIN_FAILURE =
-  /^(password authentication failed|no pg_hba\.conf entry|Login failed for user|(bad auth : )?Authentication failed\.?$|WRONGPASS |NOAUTH |Login incorrect|OAuth credentials not connected|Unable to sign without access token)|All configured authentication methods failed/i;
+  /^(password authentication failed|no pg_hba\.conf entry|Login failed for user|(bad auth : )?Authentication failed\.?$|WRONGPASS |NOAUTH |Login incorrect|OAuth credentials not connected|OAuth access token expired|Unable to sign without access token)|All configured authentication methods failed/i;
 const DATABASE_CONFLICT =
   /^(deadlock detected|could not (serialize access|obtain lock)|canceling statement due to (statement|lock) timeout|Transaction .{0,30} was deadlocked|WriteConflict|SQLITE_BUSY)/i;
 const NO_ANSWER =
@@ -319,6 +319,16 @@ export const RULES: readonly Rule[] = [
   {
     condition: 'unauthorized',
     ofService: true,
+    statuses: [undefined, 400, 403, 404],
+    // n8n's OAuth client gives these codes to the errors of a token server.
+    code: /^E(AUTH|STATUS)$/,
+    example:
+      'Any other refusal to renew an OAuth token, such as Microsoft `interaction_required` or HubSpot `BAD_REFRESH_TOKEN`',
+    source: SOURCE.n8n,
+  },
+  {
+    condition: 'unauthorized',
+    ofService: true,
     code: /^(invalid_auth|not_authed|token_(expired|revoked)|account_inactive)$/,
     example: 'Slack `invalid_auth` and `token_revoked`',
     source: SOURCE.slack,
@@ -350,7 +360,7 @@ export const RULES: readonly Rule[] = [
     statuses: [undefined],
     text: LOGIN_FAILURE,
     example:
-      'The message of a database or SSH server that rejects a login, or an OAuth credential that was never connected',
+      'The message of a database or SSH server that rejects a login, or an OAuth credential that was never connected or has no refresh token',
     source: SOURCE.drivers,
   },
 
