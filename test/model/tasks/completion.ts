@@ -1,12 +1,14 @@
 import type { RunEnd } from '../../../src/base/domain/outcome';
 import { resumeAll } from '../shared/operator';
 import { settled } from '../shared/simulatedProcess';
-import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
+import { GRACE_MS, LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 
 /** A case that is still incomplete after this many rounds fails as non-terminating. */
 const MAX_ROUNDS = 600;
 /** The smallest step of the simulated clock, in ms. Twenty steps are enough to get past the longest delay. */
 const MIN_PASS_MS = WAIT_LIMIT_MS / 20;
+/** The longest time after a resume during which no message counts as lost, in ms. */
+const CATCH_UP_MS = 65 * 60_000;
 /** The ID prefix of dead letters whose message never became a task, for example because of a key conflict. */
 const NEVER_A_TASK = 'dead-';
 
@@ -52,6 +54,16 @@ export async function makeAllCalls(simulation: Simulation): Promise<void> {
     if (calling.length === 0) return;
     for (const process of calling) await process.step();
   }
+}
+
+/** Lets time pass until every missing message counts as lost, so that a resent task is no longer a duplicate. */
+export async function waitUntilOverdue(simulation: Simulation): Promise<void> {
+  simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+  if (!simulation.wasPaused) return;
+  await simulation.control('resume');
+  simulation.pass(CATCH_UP_MS);
+  for (const process of simulation.processes) process.heartbeat();
+  await makeAllCalls(simulation);
 }
 
 async function isComplete(simulation: Simulation): Promise<boolean> {

@@ -8,10 +8,17 @@ import { extendLease } from '../../../src/engine/tasks/execution/runningExecutio
 import { cancelTask } from '../../../src';
 import { type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { markReplayed } from '../../../src/engine/tasks/lookup/replayed';
-import { makeAllCalls } from './completion';
-import { CONTROLS, controls, releases, UNAVAILABLE } from '../shared/operator';
+import { makeAllCalls, waitUntilOverdue } from './completion';
+import { controls, releases, UNAVAILABLE } from '../shared/operator';
 import { settled, type CallEnd } from '../shared/simulatedProcess';
-import { ifRefused, LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
+import {
+  GRACE_MS,
+  ifRefused,
+  LEASE_MS,
+  PAUSE_MS,
+  WAIT_LIMIT_MS,
+  type Simulation,
+} from './simulation';
 
 /**
  * A simulation event as a fast-check command. The `Simulation` serves as both fast-check's model and its real system.
@@ -344,8 +351,6 @@ const requeue = event(
   },
 );
 
-/** If a task's retry message is lost, the task may run again after this grace period, in ms. */
-const GRACE_MS = 6 * 60_000;
 const DURATIONS = {
   lease: () => LEASE_MS + 1000,
   delay: ({ broker }: Simulation) => broker.nextDue() ?? 0,
@@ -387,7 +392,7 @@ const purge = event(
       const { state = '', retry_id: retry } = await simulation.hashOf(key);
       if (['retrying', 'waiting'].includes(state)) simulation.broker.purge(retry);
     }
-    simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+    await waitUntilOverdue(simulation);
     tasks.forEach((task, at) => simulation.publish(task, `again-${tasks.length}-${at}`));
   },
 );
@@ -410,7 +415,7 @@ const restore = event(
     await makeAllCalls(simulation);
     await jest.advanceTimersByTimeAsync(AFTER_TASK_TIMEOUT_MS);
     await makeAllCalls(simulation);
-    simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+    await waitUntilOverdue(simulation);
     for (const run of simulation.runs) run.isOverdue = true;
     lost.forEach((task, at) =>
       simulation.publish(task, `restored-${simulation.published.length}-${at}`),
@@ -456,7 +461,7 @@ const control = event(
   always,
   { control: controls, isLost: rarely, process: index, steps },
   async (simulation, { control, isLost, process, steps }) => {
-    await CONTROLS[control](simulation.redis, simulation.queueId);
+    await simulation.control(control);
     await simulation.notify(!isLost);
     await settled();
     await simulation.process(process).steps(steps);
@@ -471,7 +476,7 @@ const pauseBeforeStart = event(
     const process = simulation.process(at);
     await simulation.take(at, 0, message);
     await process.step(process.calls.length - 1, 'unanswered');
-    await CONTROLS.pause(simulation.redis, simulation.queueId);
+    await simulation.control('pause');
     process.heartbeat();
     await settled();
     for (let beat = 0; beat < 2; beat += 1) await process.step(process.calls.length - 1);
@@ -485,7 +490,7 @@ const failAndRelease = event(
   { run: index, before: steps, release: releases, process: index, steps, crashes: rarely },
   async (simulation, { run, before, release, process, steps, crashes }) => {
     await simulation.end(UNAVAILABLE, before, simulation.run(run, simulation.liveRuns));
-    await CONTROLS[release](simulation.redis, simulation.queueId);
+    await simulation.control(release);
     await simulation.notify(true);
     await settled();
     await simulation.process(process).steps(steps);

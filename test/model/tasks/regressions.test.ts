@@ -2,7 +2,6 @@ import type { RunEnd } from '../../../src/base/domain/outcome';
 import { reportOutcome, type NodeOutcome } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { complete, makeAllCalls } from './completion';
 import type { Hash } from './invariants';
-import { CONTROLS } from '../shared/operator';
 import { settled } from '../shared/simulatedProcess';
 import { LEASE_MS, PAUSE_MS, type Simulation, WAIT_LIMIT_MS } from './simulation';
 import { useScenarios } from './scenarios';
@@ -63,7 +62,7 @@ describe('a task ends exactly once when', () => {
         await simulation.take(0, 1);
         await simulation.report(simulation.run(), { ...LATER, afterMs: 600_000 });
         await simulation.end(SUCCEEDED, 9);
-        await CONTROLS['retry now'](simulation.redis, simulation.queueId);
+        await simulation.control('retry now');
         simulation.process(1).ctx.jobs.request('releasedRetries');
         await settled();
         await simulation.process(1).steps(steps);

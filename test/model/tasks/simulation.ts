@@ -20,6 +20,7 @@ import type { TaskOutput } from '../../../src/base/domain/result';
 import type { LiveToken } from '../../../src/base/domain/task';
 import type { RedisClient } from '../../../src/base/redis/client';
 import { Invariants, type Hash } from './invariants';
+import { CONTROLS } from '../shared/operator';
 import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type BrokerBackup, type Message } from '../shared/simulatedBroker';
 import { settled, SimulatedProcess } from '../shared/simulatedProcess';
@@ -33,6 +34,8 @@ export const LEASE_MS = 30_000;
 export const WAIT_LIMIT_MS = 3_276_800;
 /** A duration longer than any of the consumer's in-process retry or poll intervals, in ms. */
 export const PAUSE_MS = 2100;
+/** If a task's retry message is lost, the task may run again after this grace period, in ms. */
+export const GRACE_MS = 6 * 60_000;
 const PROCESSES = 3;
 
 export const SETTINGS = consumerSchema.parse({
@@ -88,6 +91,7 @@ export class Simulation {
   readonly announced = new Set<string>();
   /** Whether Redis has lost all its data at any point in this simulation. */
   wasEmptied = false;
+  wasPaused = false;
   /** The Redis client for calls from outside the simulated processes. These calls execute immediately. */
   readonly redis: RedisClient;
   private saved: { readonly broker: BrokerBackup; readonly published: number } | undefined;
@@ -201,6 +205,11 @@ export class Simulation {
     const outputs = new Map([[token.key, output]]);
     const failedSteps = new Map([[token.key, stepsOf(run, 2)]]);
     await reportExecutionEnd(this.redis, token, { kind: 'succeeded', outputs, failedSteps });
+  }
+
+  async control(action: keyof typeof CONTROLS): Promise<void> {
+    this.wasPaused ||= action === 'pause';
+    await CONTROLS[action](this.redis, this.queueId);
   }
 
   /** Takes a backup of RabbitMQ, including the consumers' unacked messages. */

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { isWaitLimitId } from '../../../src/base/messages/waitLimit';
 import { modelRuns, SEED } from '../../support/jest/seed';
 import { cancelEvents, CancelSimulation } from './cancellations';
-import { makeAllCalls } from './completion';
+import { makeAllCalls, waitUntilOverdue } from './completion';
 import { continuingEvents, ContinuingSimulation } from './continuations';
 import { ENDS, events } from './events';
 import { UNAVAILABLE } from '../shared/operator';
@@ -124,6 +124,34 @@ describe.each(LATE_SUCCESSES)(
     });
   },
 );
+
+describe.each([
+  ['waiting', { kind: 'waiting' }],
+  ['retrying', UNAVAILABLE],
+] as const)('if the message of a %s task is purged during a pause,', (state, end) => {
+  test.each([
+    ['that pause', false],
+    ['a second pause', true],
+  ])('a resend runs only once the queue has caught up with %s', async (_which, pausesAgain) => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 9);
+      await simulation.end(end, 9);
+      await simulation.control('pause');
+      simulation.broker.purge((await simulation.hashOf('a')).retry_id);
+      simulation.pass(2 * WAIT_LIMIT_MS);
+      await simulation.control('resume');
+      simulation.process(0).heartbeat();
+      await makeAllCalls(simulation);
+      simulation.publish({ key: 'a', version: 0 }, 'early');
+      await simulation.take(0, 9);
+      expect([(await simulation.hashOf('a')).state, simulation.runs.length]).toEqual([state, 1]);
+
+      if (pausesAgain) await simulation.control('pause');
+      await waitUntilOverdue(simulation);
+      simulation.publish({ key: 'a', version: 0 }, 'late');
+    });
+  });
+});
 
 describe.each(['queue', 'tenant'] as const)(
   'after Cancel All for its %s, a waiting task',
