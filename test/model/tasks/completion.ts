@@ -60,9 +60,8 @@ export async function makeAllCalls(simulation: Simulation): Promise<void> {
 export async function waitUntilOverdue(simulation: Simulation): Promise<void> {
   simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
   if (!simulation.wasPaused) return;
-  await simulation.control('resume');
+  await resumeAll(simulation.redis, simulation.queueId, simulation.processes);
   simulation.pass(CATCH_UP_MS);
-  for (const process of simulation.processes) process.heartbeat();
   await makeAllCalls(simulation);
 }
 
