@@ -47,7 +47,8 @@ export const LEVELS = {
     ['langchain', 'activation'],
     ['executions'],
     ['metering'],
-    ['previousRelease'],
+    ['steps'],
+    ['startup', 'previousRelease'],
   ],
   'nodes/lib/n8nInternals': [
     ['access'],

@@ -1,7 +1,7 @@
 import type { Icon, ICredentialType, INodeProperties } from 'n8n-workflow';
 
 import { restoreTriggersAsLeader } from '../nodes/lib/activation/newLeader';
-import { followTasks } from '../nodes/lib/metering/everyExecution';
+import { followTasks } from '../nodes/lib/startup/everyExecution';
 import { field } from './fields';
 import { manualPage } from './manual';
 import { RABBITMQ_PART, REDIS_PART } from './parts';

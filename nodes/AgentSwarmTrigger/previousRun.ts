@@ -25,7 +25,7 @@ import {
   runsIn,
   type WorkflowGraph,
 } from '../lib/n8nInternals/runData/nodeRuns';
-import { sharesUnsavedState } from './unsavedState';
+import { sharesUnsavedState } from '../lib/steps/unsavedState';
 
 /** Operations that run again if the node after them fails, because their reservation or lease ends with the attempt. */
 const PREPARATIONS = ['waitForCapacity', 'extendLease'];

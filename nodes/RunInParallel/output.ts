@@ -6,7 +6,7 @@ import { isConnected } from '../lib/n8nInternals/runData/nodeRuns';
 import type { EndedChild, EndedGroup } from './collect';
 import { failedChild, isForErrorOutput } from './failures';
 import { itemOf } from './pairing';
-import { failIfUnhandled } from './unhandled';
+import { failIfUnhandled } from '../lib/executions/unhandledFailures';
 
 /** The index of the Failed output. */
 const FAILED = 1;

@@ -26,7 +26,7 @@ import { StopGuard } from './stopGuard';
 import { showSummary } from './summary';
 import { staysSuspended, takeOrSuspend, wasSuspended } from './suspend';
 import type { SentGroup } from './types';
-import { renewsFailure } from './unhandled';
+import { renewsFailure } from '../lib/executions/unhandledFailures';
 import { type InPlace, prepareInPlace } from './waitInPlace';
 
 /**

@@ -142,7 +142,6 @@ describe('the package', () => {
         'executions/errors/notes',
         'executions/meteringPlan',
         'metering/callerMeters',
-        'metering/everyExecution',
         ...[
           'access/context',
           'access/environment',
@@ -154,6 +153,7 @@ describe('the package', () => {
           'otherExecutions/executionRecord',
           'runningExecution/lifecycle',
         ].map((name) => `n8nInternals/${name}`),
+        'startup/everyExecution',
       ].map((name) => `dist/nodes/lib/${name}.js`),
     );
     const written = ['known', 'types'].flatMap((folder) =>

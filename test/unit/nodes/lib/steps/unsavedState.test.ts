@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { sharesUnsavedState } from '../../../../nodes/AgentSwarmTrigger/unsavedState';
+import { sharesUnsavedState } from '../../../../../nodes/lib/steps/unsavedState';
 
 const node = (type: string, parameters = {}) => ({ type, parameters }) as INode;
 const core = (kind: string, parameters = {}) => node(`n8n-nodes-base.${kind}`, parameters);

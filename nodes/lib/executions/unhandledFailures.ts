@@ -1,10 +1,10 @@
 import type { IExecuteFunctions, INodeExecutionData, NodeOperationError } from 'n8n-workflow';
 
-import { formatNames, shorten, titleOf, UNHANDLED_FAILURES } from '../../src/internal';
-import { fatalErrorOf } from '../lib/executions/failExecution';
-import { nodeError } from '../lib/forms/errors';
-import { hintOnce } from '../lib/forms/hints';
-import { failAtEnd, takeReminder } from '../lib/n8nInternals/runningExecution/lateFailure';
+import { formatNames, shorten, titleOf, UNHANDLED_FAILURES } from '../../../src/internal';
+import { fatalErrorOf } from './failExecution';
+import { nodeError } from '../forms/errors';
+import { hintOnce } from '../forms/hints';
+import { failAtEnd, takeReminder } from '../n8nInternals/runningExecution/lateFailure';
 
 /* Fails the execution, after its last node, if items have left through a Failed output that is not connected. */
 

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 
 import type { MeteringPlan } from '../../../../../nodes/lib/executions/meteringPlan';
-import { followTasks } from '../../../../../nodes/lib/metering/everyExecution';
+import { followTasks } from '../../../../../nodes/lib/startup/everyExecution';
 import { ExecutionMeter } from '../../../../../nodes/lib/metering/executionMeter';
 import { meterOf, startMetering } from '../../../../../nodes/lib/metering/meterExecution';
 import {

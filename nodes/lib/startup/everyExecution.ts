@@ -4,11 +4,11 @@ import { followingPlanIn } from '../executions/meteringPlan';
 import type * as Skipping from '../executions/skipErrorWorkflow';
 import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { onExecutionStart } from '../n8nInternals/runningExecution/lifecycle';
-import type * as Adoption from './adoptExecution';
-import { callerMeters } from './callerMeters';
+import type * as Adoption from '../metering/adoptExecution';
+import { callerMeters } from '../metering/callerMeters';
 
 /* eslint-disable @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update */
-const adoption = () => require('./adoptExecution') as typeof Adoption;
+const adoption = () => require('../metering/adoptExecution') as typeof Adoption;
 const errorWatch = () => require('../executions/errors/watch') as typeof ErrorWatch;
 const skipping = () => require('../executions/skipErrorWorkflow') as typeof Skipping;
 /* eslint-enable @typescript-eslint/no-require-imports */

@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { kindOf, mentions } from '../lib/executions/workflowGraph';
+import { kindOf, mentions } from '../executions/workflowGraph';
 
 /*
  * The places in which a node can leave data for a later node, outside the execution's record. By the next attempt, another
