@@ -28,7 +28,7 @@ export const LEVELS = {
   ],
   'src/engine/tasks': [
     ['records'],
-    ['lists', 'lookup'],
+    ['lists', 'lookup', 'steps'],
     ['outcomes'],
     ['cancel', 'execution'],
     ['lifecycle'],

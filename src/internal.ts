@@ -103,10 +103,20 @@ export { SERVER_REPLY } from './base/failures/serverRules';
 export { TaskData } from './base/failures/taskData';
 export { refusalIn } from './base/domain/refusal';
 export {
+  atTrigger,
+  type Choice,
+  chooseDepth,
+  describeReason,
   describeStart,
-  type FailedNode,
-  type PreviousRun,
-  type RunIdentity,
+  type EarlierAttempt,
+  type Gap,
+  REPLAY_STARTS,
+  RETRY_FROM,
+  type RetryFrom,
+  START_OVER,
+  type Situation,
+  type StartingPoint,
+  type StartReason,
 } from './base/failures/startingPoint';
 export { reviewSchema } from './base/jsonSchema/dataSchema';
 export { parseJson } from './base/messages/body';
@@ -235,7 +245,41 @@ export { type CanceledByName, type CancelQuery } from './engine/tasks/cancel/can
 export { cancelGroup } from './engine/tasks/cancel/cancelSwarm';
 export { watchForStoppedExecution } from './engine/tasks/cancel/stoppedParents';
 export { mustEnd, STOP_WARNINGS, type StopState } from './engine/tasks/cancel/stopRequests';
-export { startAttempt } from './engine/tasks/execution/attemptStart';
+export {
+  type PastAttempts,
+  readPastAttempts,
+  recordStart,
+} from './engine/tasks/execution/attemptStart';
+export {
+  decryptJournal,
+  Journal,
+  JOURNAL_WAIT_MS,
+  type JournalContent,
+  type JournalHead,
+} from './engine/tasks/steps/journal';
+export {
+  dropDependent,
+  dropDoubtfulRequests,
+  failedStepIn,
+  hasStopped,
+  planSteps,
+  repeatStep,
+  stepsFrom,
+} from './engine/tasks/steps/plan';
+export { startOf } from './engine/tasks/steps/start';
+export {
+  type Effect,
+  hasEnded as hasStepEnded,
+  isFinishedWrite,
+  isKept,
+  isWrite,
+  ROOT,
+  type Step,
+  type StepFailure,
+} from './engine/tasks/steps/step';
+export { type Place as StepPlace, StepTree } from './engine/tasks/steps/stepTree';
+export { readJournal, type StoredJournal } from './engine/tasks/steps/storage';
+export { attemptsSince } from './engine/tasks/steps/summary';
 export { beginInPlaceWait, isFollowed } from './engine/tasks/execution/inPlaceWait';
 export {
   extendLease,

@@ -1,7 +1,11 @@
 import type { IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  atTrigger,
   type DeliveryItem,
+  describeStart,
+  readFlag,
+  recordStart,
   describeSharing,
   type FollowedExecution,
   followExecution,
@@ -34,6 +38,11 @@ import {
   n8nTraceparent,
   runningWorkflow,
 } from '../lib/n8nInternals/runningExecution/execution';
+import {
+  hasExecutionEvents,
+  hearsExecutions,
+} from '../lib/n8nInternals/runningExecution/lifecycle';
+import { hintOnce } from '../lib/forms/hints';
 import { registerCaller } from '../lib/executions/failExecution';
 import { watchSteps } from '../lib/executions/failedSteps';
 import { takeOwnNodes } from '../lib/n8nInternals/runningExecution/workflowNodes';
@@ -44,11 +53,13 @@ import { behaviourOf } from '../lib/forms/versions';
 import { traceOfDelivery } from '../lib/executions/origin';
 import { ExecutionMeter } from '../lib/metering/executionMeter';
 import { startMetering } from '../lib/metering/meterExecution';
-import { continueAttempt } from './continueAttempt';
+import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
+import { startAttempt } from '../lib/steps/startAttempt';
 import { redisOfExecution } from './executionRedis';
-import { continuesAtFailedNode, readTimeouts } from './formValues';
+import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
 import { DEFAULTS } from './options';
+import { readRepeatable, readRetryFrom, waitsForTools } from './stepOptions';
 
 /**
  * Prepares an execution before its other nodes run. This is called in the process that runs the execution, which may be
@@ -79,8 +90,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   }
   keepConnections(context);
   takeOwnNodes(context);
-  const continues = continuesAtFailedNode(trigger);
-  if (continues) storeDigests(context);
+  if (readRetryFrom(trigger) !== 'trigger') storeDigests(context);
   registerCaller(context);
   watchSteps(context);
   warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
@@ -98,13 +108,63 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   await meterTasks(context, items, isHeld, redis);
   const held = items.filter(isHeld);
   const withSettings: WithRedis = async (operation) => await withRedis(await redis, operation);
-  // Restore the earlier runs before paid nodes are watched, or those among them would be listed a second time.
-  if (continues)
-    await Promise.all(retried.map((token) => continueAttempt(context, withSettings, token)));
   await watchPaidNodes(context, redis, held);
   saveTurnsOnce(context, withSettings, tokensOf(held));
   obeyStop(context, () => Promise.resolve(withSettings));
+  if (held.length > 0) await recordSteps(context, withSettings, retried);
   return held;
+}
+
+/**
+ * Opens the task's journal. A batch has none, because its steps cannot be told apart by task.
+ *
+ * @param retried the tasks that have had an attempt before
+ */
+async function recordSteps(
+  context: IExecuteFunctions,
+  withRedis: WithRedis,
+  retried: readonly LiveToken[],
+): Promise<void> {
+  const [items, node] = [context.getInputData(), context.getNode()];
+  const [token] = tokensOf(items);
+  const retryFrom = readRetryFrom(node);
+  if (!token) return;
+  if (items.length > 1) {
+    if (retryFrom === 'trigger' || retried.length === 0) return;
+    const start = atTrigger('batch');
+    const note = (each: LiveToken) =>
+      withRedis((redis) => recordStart(redis, each, { start, forgetsResponses: false }));
+    await Promise.allSettled(retried.map(note));
+    return hintOnce(context, `This attempt ${describeStart(start)}.`);
+  }
+  // eslint-disable-next-line no-restricted-properties -- n8n needs the version to resolve the node's credentials
+  const { name, type, typeVersion, credentials = {} } = node;
+  const storeInput = behaviourOf(node).hasGroupedForm
+    ? context.getNodeParameter('options.storeInput', 0, true)
+    : true;
+  await startAttempt(context, {
+    token,
+    withRedis,
+    retryFrom,
+    isRetry: retried.length > 0,
+    storesSteps: readFlag(storeInput, 'Store Input') ?? true,
+    taskTimeoutMs: readTaskTimeoutMs(context),
+    settings: {
+      repeatable: readRepeatable(node, graphOf(context).nodes),
+      waitsForTools: waitsForTools(node),
+      follows: hasExecutionEvents() && hearsExecutions(context),
+      trigger: { name, type, typeVersion, credentials },
+      swarm: items[0]?.json.swarm as DeliveryItem['swarm'],
+    },
+  });
+}
+
+function readTaskTimeoutMs(context: IExecuteFunctions): number {
+  const minutes = readNumberField(
+    readTimeouts(context).taskTimeoutMinutes,
+    'Task Timeout (Minutes)',
+  );
+  return toMs(minutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs;
 }
 
 /**
@@ -198,11 +258,11 @@ async function follow(
   const tokens = tokensOf(items);
   const options = readTimeouts(context);
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
-  const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');
+  const taskTimeoutMs = readTaskTimeoutMs(context);
   const settings = await redis;
   return await followExecution(withRedisOf(settings), tokens, {
     execution: context.getExecutionId(),
     leaseMs: toMs(leaseSeconds, 1000) ?? DEFAULTS.leaseMs,
-    taskTimeoutMs: toMs(timeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,
+    taskTimeoutMs,
   });
 }

@@ -1,8 +1,6 @@
-import type { IExecuteFunctions, INode, INodeProperties, ITriggerFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, INodeProperties, ITriggerFunctions } from 'n8n-workflow';
 
-import { ValidationError } from '../../src/internal';
 import { field, propertiesOf } from '../lib/forms/fields';
-import { retryOptionOf } from '../lib/forms/retryOptions';
 import { behaviourOf } from '../lib/forms/versions';
 import { TRIGGER_COLLECTIONS } from '../lib/legacyForms/trigger';
 import { queueForm } from './description';
@@ -48,20 +46,4 @@ export function readTimeouts(context: IExecuteFunctions): Values {
     ? ['options.timeouts.values']
     : ['leasesAndTimeouts', 'options'];
   return merged(paths.map((path) => context.getNodeParameter(path, 0, {})));
-}
-
-/**
- * Reads Retry From.
- *
- * @throws ValidationError if a workflow's JSON has another value than the two choices
- */
-export function continuesAtFailedNode(trigger: INode): boolean {
-  const chosen = retryOptionOf(trigger, 'retryFrom');
-  if (chosen === undefined) return behaviourOf(trigger).retriesFromFailedNode;
-  if (chosen === 'failed_node' || chosen === 'trigger') return chosen === 'failed_node';
-  throw new ValidationError(
-    'Retry From',
-    'is not one of its choices',
-    'Select Failed Node or Trigger.',
-  );
 }

@@ -10,7 +10,7 @@ import { field, shownIf } from '../lib/forms/fields';
 import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
 import { dataSchemaFields } from '../lib/forms/schemas';
-import { defaultsOf } from '../lib/forms/versions';
+import { defaultsOf, RETRY_FROM_DEFAULTS } from '../lib/forms/versions';
 
 /**
  * The engine's defaults, reused as the form's defaults, so that adding an option group changes nothing until one of its
@@ -218,22 +218,30 @@ const retryFields = {
       default: DEFAULTS.retry.ifRunFails,
     },
   ),
-  retryFrom: field.choice(
-    'Retry From',
-    'Where a task starts again after a service error, such as HTTP 429, 5xx or a lost connection, or after a wait for a budget, a daily quota or an n8n slot. After any other error it starts at the trigger.',
+  retryFrom: field.choice('Retry From', 'Which steps of a failed attempt run again', {
+    choices: {
+      last_write: [
+        'Last Write',
+        'Never repeats a finished write, such as an e-mail. Continues at the failed node after an outage, a limit or a crash, and otherwise after the last write.',
+      ],
+      failed_node: [
+        'Failed Node',
+        'Continues at the failed node after an outage or a limit. After a crash or any other error, runs all nodes again.',
+      ],
+      trigger: [
+        'Trigger',
+        'Runs all nodes again, for workflows that must load fresh data in each attempt',
+      ],
+    },
+    ...RETRY_FROM_DEFAULTS,
+    noDataExpression: true,
+  }),
+  repeatableNodes: field.text(
+    'Nodes That Are Safe to Repeat',
+    'Names of nodes that look like writes but change nothing, such as an HTTP POST that searches or fetches a token. A retry may run them again for fresh output.',
     {
-      choices: {
-        failed_node: [
-          'Failed Node',
-          'Keeps the output of the earlier nodes, so that e-mails and other writes are not repeated. n8n must save failed executions.',
-        ],
-        trigger: [
-          'Trigger',
-          'Runs all nodes again, for workflows that must load fresh data in each attempt',
-        ],
-      },
-      default: 'trigger',
-      newDefault: { since: 'retriesFromFailedNode', value: 'failed_node' },
+      placeholder: 'e.g. Get Token, Find Order',
+      hint: 'Separate the names with commas',
       noDataExpression: true,
     },
   ),
@@ -283,6 +291,24 @@ const retryFields = {
       ...defaultsOf('atDailyQuota'),
     },
   ),
+  atToolRateLimit: field.choice(
+    'When a Tool Is Rate Limited',
+    "What to do when a service refuses a call of an agent's tool for a rate limit, such as HTTP 429. Does not apply to batches, or if Retry From is Trigger.",
+    {
+      choices: {
+        wait: [
+          'Wait and Call It Again',
+          'The task is snoozed, and the agent continues at that call',
+        ],
+        tell_agent: [
+          'Tell the Agent',
+          'The model gets the error as the response of the tool, and decides how to go on',
+        ],
+      },
+      ...defaultsOf('atToolRateLimit'),
+      noDataExpression: true,
+    },
+  ),
   maxSnoozes: field.number(
     'Max Snoozes',
     'How many times a task may be postponed by HTTP 429, an overloaded provider or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
@@ -326,6 +352,7 @@ const retries = field.group('Retries', {
   ...retryFields,
   nonRetryableStatuses: shownIf({ ifRunFails: ['retry'] }, retryFields.nonRetryableStatuses),
   atDailyQuota: shownIf({ ifRunFails: ['retry'] }, retryFields.atDailyQuota),
+  atToolRateLimit: shownIf({ ifRunFails: ['retry'] }, retryFields.atToolRateLimit),
 });
 
 const ZERO_IS_UNLIMITED = { hint: '0 means no limit' };
@@ -437,7 +464,7 @@ export const commonOptions = {
   timeouts,
   storeInput: field.flag(
     'Store Input',
-    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores an excerpt of up to about 2 KiB, with secrets masked but not personal data. Retries, dead letters and conversation messages are stored either way.',
+    "Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores an excerpt of up to about 2 KiB, with secrets masked but not personal data. If it is off, Redis gets no output of steps either, so a retry needs n8n's saved execution and repeats its writes after a crash. Retries, dead letters and conversation messages are stored either way.",
     { default: true },
   ),
 };

@@ -24,10 +24,12 @@ import { nameIn, requiredName } from '../lib/forms/queueFields';
 import { readLimits, readRateLimitName } from '../lib/forms/rateLimitFields';
 import { retiredFields } from '../lib/forms/retiredFields';
 import { behaviourOf, defaultOf } from '../lib/forms/versions';
+import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { queueForm } from './description';
-import { continuesAtFailedNode, readFormValues } from './formValues';
+import { readFormValues } from './formValues';
 import { consumerOptions } from './options';
 import { readParameter, readPath } from './pathFields';
+import { checkStepOptions } from './stepOptions';
 
 const FIELDS = propertiesOf({ ...retiredFields, ...queueForm, ...consumerOptions });
 
@@ -39,8 +41,7 @@ const FIELDS = propertiesOf({ ...retiredFields, ...queueForm, ...consumerOptions
  */
 export function readConsumerSettings(context: ITriggerFunctions): TriggerSettings {
   const values = readFormValues(context);
-  // Only executions use this option, but a wrong value must be refused before any task fails on it.
-  continuesAtFailedNode(context.getNode());
+  checkStepOptions(context.getNode(), graphOf(context).nodes);
   return toSettings(triggerSchema, FIELDS, values, (take) => ({
     topology: {
       queue: take('queue', requiredName('Enter the name of the queue to consume.')),

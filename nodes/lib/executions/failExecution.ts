@@ -3,7 +3,6 @@ import type { IExecuteFunctions, INodeType } from 'n8n-workflow';
 import { perObject } from '../../../src/internal';
 import { withExecute } from '../n8nInternals/access/withExecute';
 import { readCallers, flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
-import { markInterrupted } from '../n8nInternals/resuming/checkpoint';
 import { executionKey, failBeforeNextNode } from '../n8nInternals/runningExecution/execution';
 import { replaceNodeTypes } from '../n8nInternals/runningExecution/nodeTypes';
 import { endWithError } from '../n8nInternals/runningExecution/workflowNodes';
@@ -17,21 +16,29 @@ const fatalErrors = new WeakMap<object, Error>();
 /** Registers this execution, so that calling `failExecution` in one of its sub-workflows fails it too. */
 export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'>): void {
   const isNew = trackExecution(context);
-  if (isNew && digestsIn(flowContextOf(context))) replaceNodeTypes(context, interruptible);
+  if (isNew && digestsIn(flowContextOf(context))) makeInterruptible(context);
+}
+
+const interruptibleExecutions = new WeakSet<object>();
+
+/** Applies `interruptible` to the nodes that this execution runs from now on. */
+export function makeInterruptible(context: object): void {
+  const key = executionKey(context);
+  if (!key || interruptibleExecutions.has(key)) return;
+  interruptibleExecutions.add(key);
+  replaceNodeTypes(context, interruptible);
 }
 
 /**
  * Makes a node fail if `failExecution` is called while it runs, so that the next attempt continues at that node. If the
- * execution only failed afterwards, the restored output would contain the interruption as a result, such as that of a tool.
+ * execution only failed afterwards, the kept output would contain the interruption as a result, such as that of a tool.
  */
 const interruptible = perObject((type: INodeType) =>
   withExecute(type, async (context, run) => {
     const earlier = fatalErrorOf(context);
     const output = await (earlier ? Promise.reject(earlier) : trackCall(context, run)).finally(
       () => {
-        if (!fatalErrorOf(context)) return;
-        endWithError(context, context.getNode().name);
-        if (!earlier) markInterrupted(context);
+        if (fatalErrorOf(context)) endWithError(context, context.getNode().name);
       },
     );
     const error = fatalErrorOf(context);

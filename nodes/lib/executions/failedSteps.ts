@@ -19,7 +19,7 @@ import {
   type SubExecution,
 } from '../n8nInternals/otherExecutions/subExecutions';
 import { itemInProgress, noteAgents } from '../n8nInternals/runData/agentNotes';
-import { flowIn, graphOf, recordOf, runsIn, wasRunningAt } from '../n8nInternals/runData/nodeRuns';
+import { flowIn, graphOf, recordOf, runsIn } from '../n8nInternals/runData/nodeRuns';
 import { isCall, type LenientNode, lenientNodes } from '../n8nInternals/runData/ownErrors';
 import {
   type Call,
@@ -51,7 +51,7 @@ interface TracedStep extends FailedStep {
   readonly origins?: readonly number[] | undefined;
 }
 
-interface Calls {
+export interface Calls {
   /** The IDs of the sub-workflow executions that have been examined. */
   readonly seen: string[];
   /** The calls that had failed steps. */
@@ -109,6 +109,36 @@ function storeCall(
   if (call.steps.length > 0) calls.failed[key] = call;
   else Reflect.deleteProperty(calls.failed, key);
   Object.assign(flowIn(record), { [CALLS]: calls });
+}
+
+/**
+ * Returns what is known of the sub-workflows that a node run has called, for an attempt that keeps that run.
+ *
+ * @param isDuring tests a Unix time in ms
+ * @param ids the executions that the run links to
+ */
+export function callsDuring(
+  record: ExecutionRecord,
+  isDuring: (time: number) => boolean,
+  ids: readonly string[],
+): Calls {
+  const { seen, failed } = callsIn(record);
+  return {
+    seen: ids.filter((id) => seen.lastIndexOf(id) >= 0),
+    failed: Object.fromEntries(Object.entries(failed).filter(([, { at }]) => isDuring(at))),
+  };
+}
+
+export function restoreCalls(record: ExecutionRecord, { seen, failed }: Calls): void {
+  const calls = callsIn(record);
+  for (const id of seen) calls.seen.push(id);
+  Object.assign(calls.failed, failed);
+  Object.assign(flowIn(record), { [CALLS]: calls });
+}
+
+/** Sets the failed steps that belong to no run in the record. */
+export function setBypassedSteps(record: ExecutionRecord, steps: readonly FailedStep[]): void {
+  restoreCalls(record, { seen: [], failed: { bypassed: { node: '', at: 0, steps } } });
 }
 
 /** Adds the failed steps of the sub-workflows that were not observed to `record`. Never rejects. */
@@ -184,18 +214,15 @@ function stepsIn(record: ExecutionRecord, errors: PassedErrors, isTraced: boolea
       return { message, http_status: httpStatus };
     },
   }));
-  const called = Object.values(callsIn(record).failed)
-    // A retry from the failed node has discarded that node's run.
-    .filter(({ node, at }) => wasRunningAt(record, node, at))
-    .flatMap(({ at, inputs, steps }) =>
-      steps.map(({ origins, message, http_status, ...step }) => {
-        const place: Place = {
-          at,
-          inputs: origins?.map((index) => (inputs ? inputs[index] : index)) ?? inputs,
-        };
-        return { ...step, place, read: () => ({ message, http_status }) };
-      }),
-    );
+  const called = Object.values(callsIn(record).failed).flatMap(({ at, inputs, steps }) =>
+    steps.map(({ origins, message, http_status, ...step }) => {
+      const place: Place = {
+        at,
+        inputs: origins?.map((index) => (inputs ? inputs[index] : index)) ?? inputs,
+      };
+      return { ...step, place, read: () => ({ message, http_status }) };
+    }),
+  );
   const steps = new Map<string, Omit<TracedStep, 'count'> & { count: number }>();
   for (const found of [...own, ...called].sort((one, other) => one.place.at - other.place.at)) {
     const { kind, node, workflow } = found;

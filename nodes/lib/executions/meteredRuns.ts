@@ -12,6 +12,8 @@ const METERED_RUNS = 'agentSwarmMeteredRuns';
 const REPORTED_RUNS = 'agentSwarmReportedRuns';
 const UNKNOWN_HOSTS = 'agentSwarmUnknownHosts';
 
+const KEPT_NODES = 'agentSwarmKeptNodes';
+
 /** Run counts by node name. */
 type Counts = Record<string, number>;
 
@@ -50,6 +52,17 @@ export function markMeteredByName(context: object, node: string): void {
   // itself.
   countsOf(context, METERED_RUNS)[node] = 0;
 }
+
+/** Notes the nodes whose runs an earlier attempt has already metered, or listed as unmetered. */
+export function markKept(context: object, nodes: readonly string[]): void {
+  for (const node of nodes) countsOf(context, KEPT_NODES)[node] = 1;
+}
+
+export const isKeptNode = (context: object, node: string): boolean =>
+  Object.hasOwn(flowContextOf(context)?.[KEPT_NODES] ?? {}, node);
+
+export const wasReported = (context: object, node: string): boolean =>
+  Object.hasOwn(countsOf(context, REPORTED_RUNS), node);
 
 /** Records that the node has sent an LLM request to a host that is not known as a provider. */
 export function markUnknownHost(context: Pick<IExecuteFunctions, 'getNode'>): void {

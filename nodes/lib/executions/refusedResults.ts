@@ -6,14 +6,14 @@ import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 /*
  * Remembers each task's latest result that failed Result Schema validation. The task does not fail until the execution
  * ends, because an agent or the node's error branch may still report a valid result. The list is in the flow context, so
- * that it survives a Wait node and a retry from the failed node.
+ * that it survives a Wait node.
  */
 
 const REFUSALS = 'agentSwarmRefusedResults';
 
 export const INVALID_RESULT = 'InvalidResult';
 
-interface Refusal {
+export interface Refusal {
   readonly delivery: string;
   /** When the result was rejected, as Unix time in ms. */
   readonly at: number;
@@ -28,9 +28,14 @@ export function refuseResult(
   delivery: string,
   cause: unknown,
 ): Refusal {
-  const flow = flowContextOf(context) ?? {};
   const error = { name: INVALID_RESULT, message: messageOf(cause), node: context.getNode().name };
   const refusal = { delivery, at: Date.now(), error };
-  flow[REFUSALS] = [...refusalsIn(flow).filter((one) => one.delivery !== delivery), refusal];
+  addRefusal(context, refusal);
   return refusal;
+}
+
+export function addRefusal(context: object, refusal: Refusal): void {
+  const flow = flowContextOf(context) ?? {};
+  const others = refusalsIn(flow).filter(({ delivery }) => delivery !== refusal.delivery);
+  flow[REFUSALS] = [...others, refusal];
 }

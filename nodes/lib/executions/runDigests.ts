@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { type RunIdentity, sha256 } from '../../../src/internal';
+import { sha256 } from '../../../src/internal';
 import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 import { graphOf } from '../n8nInternals/runData/nodeRuns';
 import { workflowSettings } from '../n8nInternals/runningExecution/execution';
@@ -9,7 +9,7 @@ import { workflowSettings } from '../n8nInternals/runningExecution/execution';
 
 const DIGESTS = 'agentSwarmDigests';
 
-type Digests = Pick<RunIdentity, 'workflow' | 'content'>;
+type Digests = Readonly<Record<'workflow' | 'content', string>>;
 
 /** Stores the digests in the flow context. Call this in the trigger, whose input item is the task. */
 export function storeDigests(context: IExecuteFunctions): void {
@@ -35,7 +35,7 @@ export const digestsIn = (flow: Readonly<Record<string, unknown>> = {}): Digests
  * Leaves out the budgets of this package's nodes, because publishing a higher limit is how a user releases held tasks.
  * Also ignores what the editor changes whenever it saves: the order of a node's properties, and its position.
  */
-function definitionOf({
+export function definitionOf({
   parameters,
   position: _position,
   rewireOutputLogTo: _ofRun,

@@ -9,7 +9,7 @@ import { failAtEnd, takeReminder } from '../n8nInternals/runningExecution/lateFa
 /* Fails the execution, after its last node, if items have left through a Failed output that is not connected. */
 
 /** The items that one run of a node sent to its unconnected Failed output. */
-interface Unhandled {
+export interface Unhandled {
   readonly node: string;
   readonly count: number;
   /** The first few items. */
@@ -28,9 +28,16 @@ const MAX_TITLE = 30;
 
 /** Returns the unhandled failures of this execution, by node run. n8n saves them with a suspended execution. */
 function unhandledIn(context: IExecuteFunctions): Record<string, Unhandled> {
-  const flow: { agentSwarmUnhandled?: Record<string, Unhandled> } = context.getContext('flow');
-  return (flow.agentSwarmUnhandled ??= {});
+  return ((context.getContext('flow') as Holder).agentSwarmUnhandled ??= {});
 }
+
+interface Holder {
+  agentSwarmUnhandled?: Record<string, Unhandled>;
+}
+
+/** @param run the index of the node's run */
+export const unhandledOf = (flow: Holder, node: string, run: number): Unhandled | undefined =>
+  flow.agentSwarmUnhandled?.[`${run} ${node}`];
 
 /**
  * @param failed the items of this node run that leave through the unconnected Failed output
@@ -45,8 +52,13 @@ export function failIfUnhandled(
   if (failed.length === 0 || fatalErrorOf(context)) return;
   const { name: node } = context.getNode();
   const first = failed.slice(0, MAX_NAMED).map((item) => failureOf(item, isPrivate));
+  addUnhandled(context, { node, count: failed.length, first });
+}
+
+/** Adds the failures of the running node. */
+export function addUnhandled(context: IExecuteFunctions, unhandled: Unhandled): void {
   const run = String(context.getWorkflowDataProxy(0).$runIndex);
-  unhandledIn(context)[`${run} ${node}`] = { node, count: failed.length, first };
+  unhandledIn(context)[`${run} ${context.getNode().name}`] = unhandled;
   hintOnce(
     context,
     'Nothing is connected to Failed, so its items fail the workflow after the last node.',
@@ -91,6 +103,6 @@ function errorOf(context: IExecuteFunctions): NodeOperationError {
   return nodeError(context.getNode(), {
     // n8n reports a calling workflow as canceled instead of failed if the message contains that word.
     message: message.replaceAll('canceled', 'cancelled'),
-    description: `The other nodes have run. A new run or a replay sends all tasks again. To continue without this error, connect a node to Failed.${ids} The first failure: ${named[0]?.message}`,
+    description: `The other nodes have run. A new run, or a replay from the start, sends all tasks again. To continue without this error, connect a node to Failed.${ids} The first failure: ${named[0]?.message}`,
   });
 }

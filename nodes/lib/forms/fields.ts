@@ -4,7 +4,7 @@ import type { z } from 'zod/v4';
 import { readFlag, readSettings } from '../../../src/internal';
 import { type FieldLabels, withLabel } from './errors';
 import { type Parameters, type Read, readNumberField, toMs } from './parameters';
-import { before, type Difference, since } from './versions';
+import { before, between, type Difference, since } from './versions';
 
 /**
  * A form field definition. `holds` does not exist at run time; it only carries the type of the value that `readFields`
@@ -18,7 +18,7 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * Overrides `default` in the node versions that have a difference. `default` itself must not change, because n8n does
    * not save a value that equals it.
    */
-  readonly newDefault?: { readonly since: Difference; readonly value: INodeProperties['default'] };
+  readonly newDefault?: NewDefault | readonly NewDefault[];
   /**
    * Overrides `description` or `hint` in older node versions. `before` names a change in `versions.ts`, and the versions
    * before that change show this text.
@@ -30,6 +30,11 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
   /** If set, `readFields` skips this field, because the operation reads it separately. */
   readonly hasOwnReader?: true;
 };
+
+interface NewDefault {
+  readonly since: Difference;
+  readonly value: INodeProperties['default'];
+}
 
 /** An n8n node property, plus this package's metadata for building and reading forms. */
 export type Property = INodeProperties &
@@ -47,8 +52,8 @@ export function propertiesOf(form: Form): Property[] {
 }
 
 /**
- * Turns a field with a `newDefault` or an `oldWording` into two fields, of which each node version shows one. The older
- * field comes first, because the legacy forms copy the wording of the first.
+ * Turns a field with a `newDefault` or an `oldWording` into several fields, of which each node version shows one. The
+ * oldest field comes first, because the legacy forms copy the wording of the first.
  */
 export function splitByVersion({ newDefault, oldWording, ...field }: Property): Property[] {
   if (newDefault && oldWording) throw new Error(`Define "${field.name}" once for each version`);
@@ -59,11 +64,12 @@ export function splitByVersion({ newDefault, oldWording, ...field }: Property): 
       shownIf(since(difference), field),
     ];
   }
-  if (!newDefault) return [field];
-  return [
-    shownIf(before(newDefault.since), field),
-    shownIf(since(newDefault.since), { ...field, default: newDefault.value }),
-  ];
+  const changes = [newDefault ?? []].flat();
+  if (changes.length === 0) return [field];
+  return [undefined, ...changes].map((change, at) => {
+    const versions = between(change?.since, changes[at]?.since);
+    return shownIf(versions, change ? { ...field, default: change.value } : field);
+  });
 }
 
 /** Flattens a tree of fields, listing each field before its nested fields. */

@@ -150,7 +150,7 @@ const SINCE = {
   failsOnLastErrors: 4,
   /** An error that only a change to the workflow can fix, such as an agent's Max Iterations, is not retried. */
   skipsFutileRetries: 4,
-  /** Retry From is Failed Node by default. */
+  /** Retry From is not Trigger by default. */
   retriesFromFailedNode: 4,
   /** The trigger's Retries, Broker Tuning and Tenants, and Max Cost per Swarm of Run in Parallel, are outside Options. */
   hasSections: 4,
@@ -165,7 +165,10 @@ const SINCE = {
  */
 export const NEW_DEFAULTS = {
   atDailyQuota: { earlier: 'snooze', now: 'hold' },
+  atToolRateLimit: { earlier: 'tell_agent', now: 'wait' },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+  /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
+  retryFrom: { earlier: 'failed_node', now: 'last_write' },
   runErrorWorkflow: { earlier: 'failed_execution', now: 'dead_letter' },
 } as const satisfies Record<string, ChangedDefault>;
 
@@ -204,6 +207,15 @@ export function defaultsOf(option: ChangedOption) {
   return { default: earlier, newDefault: { since: 'hasNewDefaults', value: now } } as const;
 }
 
+/** The default of Retry From, which has changed twice. */
+export const RETRY_FROM_DEFAULTS = {
+  default: 'trigger',
+  newDefault: [
+    { since: 'retriesFromFailedNode', value: NEW_DEFAULTS.retryFrom.earlier },
+    { since: 'hasNewDefaults', value: NEW_DEFAULTS.retryFrom.now },
+  ],
+} as const;
+
 export const versionsWith = (difference: Difference): number[] =>
   VERSIONS.filter((version) => version >= SINCE[difference]);
 
@@ -224,3 +236,11 @@ export const since = (difference: Difference): Condition => ({
 export const before = (difference: Difference): Condition => ({
   '@version': versionsWithout(difference),
 });
+
+/** The display condition of a field that exists from one difference until another. Either end may be open. */
+export function between(first: Difference | undefined, next: Difference | undefined): Condition {
+  if (!next) return first ? since(first) : {};
+  return {
+    '@version': versionsWithout(next).filter((version) => !first || version >= SINCE[first]),
+  };
+}

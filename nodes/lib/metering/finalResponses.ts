@@ -2,6 +2,7 @@ import type { IRun } from 'n8n-workflow';
 
 import { type CallNames, getOrInsert, messageOf, type ResponseFacts } from '../../../src/internal';
 import { beforeExecutionEnd } from '../executions/executionEnd';
+import { fatalErrorOf } from '../executions/failExecution';
 import { executionKey } from '../n8nInternals/runningExecution/execution';
 import { refusalsIn } from '../executions/refusedResults';
 import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
@@ -58,7 +59,8 @@ export class FinalResponses {
     const isRefused = refusals.length > 0;
     // Identify the failed node by `lastNodeExecuted`, because the error may name one of its sub-nodes instead, such as
     // the output parser.
-    const isOwn = error && lastNodeExecuted === this.root && !this.isOfCall(error);
+    const isBlameless = fatalErrorOf(this.context) !== undefined || (error && this.isOfCall(error));
+    const isOwn = error && lastNodeExecuted === this.root && !isBlameless;
     if (!isOwn && !isRefused) return;
     // If the node failed inside a loop, evict only its last iteration's LLM responses from the cache, because the
     // earlier iterations succeeded.

@@ -18,7 +18,8 @@ const SIGNATURE = 'agentSwarmMeteringSignature';
 export const digestOf = ({ source, tasks, prices, timeZone }: MeteringPlan): string =>
   sha256(JSON.stringify([source, tasks, prices, timeZone]));
 
-function signatureOf(context: IExecuteFunctions, digest: string): string | undefined {
+/** Signs a digest for this execution alone. */
+export function signatureOf(context: IExecuteFunctions, digest: string): string | undefined {
   const secret = signingSecretOf(context);
   // Unlike the execution ID, the creation time stays the same in a manual retry.
   const execution = [context.getWorkflow().id, context.getExecutionContext()?.establishedAt];
@@ -31,8 +32,11 @@ export function signPlan(context: IExecuteFunctions, digest: string): void {
   if (flow) flow[SIGNATURE] = signatureOf(context, digest);
 }
 
-export function isSigned(context: IExecuteFunctions, plan: MeteringPlan): boolean {
-  const expected = signatureOf(context, digestOf(plan));
+export const isSigned = (context: IExecuteFunctions, plan: MeteringPlan): boolean =>
+  isSignatureOf(context, digestOf(plan), flowContextOf(context)?.[SIGNATURE]);
+
+export function isSignatureOf(context: IExecuteFunctions, digest: string, given: unknown): boolean {
+  const expected = signatureOf(context, digest);
   // Compare hashes, so that the time of the comparison reveals nothing.
-  return !!expected && sha256(expected) === sha256(String(flowContextOf(context)?.[SIGNATURE]));
+  return !!expected && sha256(expected) === sha256(String(given));
 }

@@ -5,17 +5,19 @@ import type * as Skipping from '../executions/skipErrorWorkflow';
 import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { onExecutionStart } from '../n8nInternals/runningExecution/lifecycle';
 import type * as Adoption from '../metering/adoptExecution';
+import type * as Steps from '../steps/followAttempt';
 import { callerMeters } from '../metering/callerMeters';
 
 /* eslint-disable @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update */
 const adoption = () => require('../metering/adoptExecution') as typeof Adoption;
 const errorWatch = () => require('../executions/errors/watch') as typeof ErrorWatch;
+const steps = () => require('../steps/followAttempt') as typeof Steps;
 const skipping = () => require('../executions/skipErrorWorkflow') as typeof Skipping;
 /* eslint-enable @typescript-eslint/no-require-imports */
 
 /**
- * Makes metering and the reading of errors follow a task into its sub-workflows, and into its resumed and manually
- * retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution belongs
+ * Makes metering, the reading of errors and the journal follow a task into its sub-workflows, and into its resumed and
+ * manually retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution belongs
  * to a task.
  */
 export function followTasks(): void {
@@ -29,6 +31,7 @@ export function followTasks(): void {
     beforeFirstNode(async (context) => {
       errorWatch().watchErrors(context, notes);
       if (plan) await adoption().adoptExecution(context, { plan, inherited });
+      await steps().followAttempt(context);
     });
   }, skipEarlyFailures);
 }

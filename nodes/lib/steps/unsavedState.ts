@@ -3,7 +3,7 @@ import type { INode } from 'n8n-workflow';
 import { kindOf, mentions } from '../executions/workflowGraph';
 
 /*
- * The places in which a node can leave data for a later node, outside the execution's record. By the next attempt, another
+ * The places in which a node can leave data for a later node, outside its output. By the next attempt, another
  * task may have overwritten that data, or the attempt may run in a process that never had it.
  */
 
@@ -45,8 +45,12 @@ const DISK: Access = {
   ),
 };
 
+const PLACES = [STATIC_DATA, SIMPLE_VECTOR_STORE, DISK];
+
+/** Whether a node leaves data in n8n itself and does nothing else, so that it can run again. */
+export const onlyLeavesState = (node: INode): boolean =>
+  kindOf(node) !== 'executeCommand' && PLACES.some(({ writes }) => writes(node));
+
 /** Returns whether one of the nodes that `ran` writes static data, vectors or files that a node `ahead` may read. */
 export const sharesUnsavedState = (ran: readonly INode[], ahead: readonly INode[]): boolean =>
-  [STATIC_DATA, SIMPLE_VECTOR_STORE, DISK].some(
-    ({ writes, reads }) => ran.some(writes) && ahead.some(reads),
-  );
+  PLACES.some(({ writes, reads }) => ran.some(writes) && ahead.some(reads));

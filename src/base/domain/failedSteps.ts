@@ -13,6 +13,8 @@ const KINDS = {
   error_output: 'failed, and the workflow took its error output',
   /** The error ended the execution, but Complete or Hand Off had run. */
   after_completion: 'failed after the task was done',
+  /** For example, a repeated look-up has found the row that the failed write had created after all. */
+  bypassed: 'failed in an earlier attempt, and the workflow did not reach it again',
 } as const;
 
 export interface FailedStep {

@@ -124,6 +124,9 @@ const spentSchema = z.object({
 
 export type SpentBudget = z.infer<typeof spentSchema>;
 
+/** Whether the workflow itself has reported an outcome. It may have undone its writes before. */
+const isAsked = z.boolean().optional();
+
 /** The outcome of a delivery, reported by a node of its workflow. */
 const outcomeSchema = z.discriminatedUnion('kind', [
   /**
@@ -138,7 +141,12 @@ const outcomeSchema = z.discriminatedUnion('kind', [
     claims: z.array(z.string()).optional(),
   }),
   /** Treated like a run that failed with this error. With `isUnhandled`, it is the last node's output, not a report. */
-  z.object({ kind: z.literal('fail'), error: errorSchema, isUnhandled: z.boolean().optional() }),
+  z.object({
+    kind: z.literal('fail'),
+    error: errorSchema,
+    isUnhandled: z.boolean().optional(),
+    isAsked,
+  }),
   /**
    * Runs the task again after `afterMs`, which defaults to the usual backoff.
    *
@@ -157,14 +165,19 @@ const outcomeSchema = z.discriminatedUnion('kind', [
     needsSlot: z.boolean().optional(),
     spent: spentSchema.optional(),
     message: z.string(),
+    isAsked,
   }),
   /**
    * `reason` is absent if the user's workflow dead-lettered the task. Unknown reasons from later releases are dropped.
    */
   z.object({
     kind: z.literal('dead_letter'),
-    reason: z.enum(['budget_exceeded', 'result_not_stored']).optional().catch(undefined),
+    reason: z
+      .enum(['budget_exceeded', 'result_not_stored', 'cannot_continue'])
+      .optional()
+      .catch(undefined),
     message: z.string(),
+    isAsked,
   }),
   /** The task is already recorded as canceled. */
   z.object({ kind: z.literal('cancel') }),

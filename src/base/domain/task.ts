@@ -114,6 +114,8 @@ export type Reason =
   | 'budget_exceeded'
   /** The result passed to the Task: Complete operation is too large, or Redis has too little memory to store it. */
   | 'result_not_stored'
+  /** The task could go on only by repeating a finished write. */
+  | 'cannot_continue'
   /** A Dead-Letter node of the workflow ended the task. */
   | 'dead_lettered_by_workflow'
   /**

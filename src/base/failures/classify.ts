@@ -77,13 +77,14 @@ export const isServiceError = (error: RunError): boolean =>
  * | unavailable | see `isServerUnavailable` |
  * | reported | the same, but the workflow handled the error and passed it to Task: Fail |
  * | busy | a server is throttling, or the error is `transient` |
- * | held | this package postponed the task for a budget or an n8n slot |
+ * | held | this package postponed the task for a budget, an n8n slot or an earlier attempt that still runs |
  * | quota | like busy, and the task was held until a daily quota renews |
  */
 export type Obstacle = 'unavailable' | 'reported' | 'busy' | 'held' | 'quota';
 
 export function obstacleOf(result: RunResult): Obstacle | undefined {
   if (result.kind === 'retry_later') return result.isFree ? 'held' : undefined;
+  if (result.kind === 'dead_letter' && result.reason === 'budget_exceeded') return 'held';
   const error = errorOf(result);
   if (!error) return undefined;
   const isReported = result.kind === 'fail' && !result.isUnhandled;

@@ -31,6 +31,8 @@ export class Keys {
   /** Hash: a task's cached LLM responses from earlier attempts. Not under `:task:`, so that `anyTask` skips it. */
   readonly answers = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:answers:${short(key)}`;
+  /** Hash: a task's journal of steps. `grantLease.lua` derives this key and `answers` from the task's key. */
+  readonly steps = (queueId: string, key: string) => `${this.ofQueue(queueId)}:steps:${short(key)}`;
   /** Set: holds the remaining IDs of a task's fan-out groups once the task's `child_groups` field is full. */
   readonly furtherGroups = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:further-groups:${short(key)}`;

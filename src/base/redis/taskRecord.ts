@@ -128,6 +128,10 @@ const FIELDS = {
   beganAt: number('began'),
   /** Where the latest attempt started. Unset for a first attempt, and if every attempt starts at the trigger. */
   start: json<StartingPoint>('start'),
+  /** Key of the task's journal of steps, while it has one. */
+  journalKey: text('steps'),
+  /** The task was sent by a replay. */
+  isReplay: flag('is_replay'),
   /**
    * Fencing tokens (space-separated) of attempts that must not mark the task as done even if their execution succeeds,
    * for example because a node reported a failure.

@@ -7,6 +7,7 @@ import { HEADER } from '../../base/domain/names';
 import { abandonReplay } from '../groups/reopen';
 import { ExecutionStops, type StopState, type WithStop } from '../tasks/cancel/stopRequests';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
+import { decideOnJournal } from '../tasks/steps/storage';
 import { deadChildOf, trusted } from './deadChild';
 import {
   type DeadLetter,
@@ -94,7 +95,7 @@ export async function discardMessages(
     async last() {
       if (selected.length === 0) return;
       beforeRemoval?.();
-      stop = await requestStops(queue, selected, stops);
+      stop = await releaseTasks(queue, selected, stops);
       for (const { ack } of selected) ack();
       progress.discarded = selected.length;
     },
@@ -103,8 +104,11 @@ export async function discardMessages(
   return { ...progress, ...sources.report, ...(stop && { stop }), groups: counts.groups };
 }
 
-/** A discard needs no Redis, so a failure here only leads to a warning, and only if an execution may be affected. */
-async function requestStops(
+/**
+ * Stops the tasks' executions and deletes their journals. A discard needs no Redis, so a failure here only leads to a
+ * warning, and only if an execution may be affected.
+ */
+async function releaseTasks(
   queue: DeadLetterQueue,
   selected: readonly Selected[],
   stops: ExecutionStops,
@@ -121,7 +125,13 @@ async function requestStops(
         const own = isNamed
           ? deadExecutionsOf(readDeadLetter(await trusted(withRedis, delivery)))
           : executions;
-        if (own) await withRedis((redis) => stopOpenExecutions(redis, queueId, own, stops));
+        if (!own) return;
+        await withRedis((redis) =>
+          Promise.all([
+            stopOpenExecutions(redis, queueId, own, stops),
+            decideOnJournal(redis, { queueId, key: own.key }, own.deadId, 'discard'),
+          ]),
+        );
         return;
       } catch {
         // Do not wait for Redis again for each of the remaining dead letters.

@@ -7,6 +7,7 @@ import { readDeadLetter } from './deadLetter';
 /** The reasons that end an attempt without an error. Any other dead letter without an error precedes its attempt. */
 const DURING_ATTEMPT: readonly string[] = [
   'budget_exceeded',
+  'cannot_continue',
   'crash_loop',
   'dead_lettered_by_workflow',
   'result_not_stored',

@@ -13,6 +13,7 @@ import { HEADER } from '../../base/domain/names';
 import { amqpName, payloadSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
 import { currentTime } from '../../base/core/time';
+import { REPLAY_STARTS } from '../../base/failures/startingPoint';
 import { replayMessage } from '../../base/messages/encode';
 import type { Delivery, Publisher } from '../../base/domain/message';
 import type { Json } from '../../base/core/json';
@@ -24,6 +25,7 @@ import { type Signer, signerOf } from '../../base/redis/signingKeys';
 import { ExecutionStops, type WithStop } from '../tasks/cancel/stopRequests';
 import { KnownTasks, type TaskQuestion } from '../tasks/lookup/knownTasks';
 import { markReplayed } from '../tasks/lookup/replayed';
+import { decideOnJournal } from '../tasks/steps/storage';
 import { queuesBehind, readCurrentQueues, type RegisteredQueue } from '../queues/queues';
 import { isResultWanted, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
@@ -51,6 +53,11 @@ const replaySchema = selectionSchema.extend({
     .optional(),
   /** Removes deadlines. A task whose deadline has passed would be dead-lettered again at once. */
   withoutDeadline: z.boolean().default(false),
+  /**
+   * Whether the tasks keep their finished steps. By default they do if they ran with Retry From at Last Write, unless
+   * the workflow ended them itself.
+   */
+  start: z.enum(REPLAY_STARTS).optional(),
   /** Maximum number of replays per second. By default they are sent as fast as RabbitMQ confirms them. */
   perSecond: z.number().min(0.01).max(100_000).optional(),
 });
@@ -272,6 +279,7 @@ class Replay {
       const wasSuperseded = await this.isSuperseded(delivery, summary);
       const claims = claimsIn(message.headers);
       await this.queue.withRedis((redis) => extendPayloads(redis, claims, PAYLOAD_MS));
+      await this.chooseStart(summary, to);
       await this.stopExecutions(summary);
       const publish = () => this.publisher.publish(signer.sign(message));
       const dead = deadChildOf(delivery, summary);
@@ -292,6 +300,26 @@ class Replay {
     } finally {
       this.control.onProgress?.(this.progress);
     }
+  }
+
+  /** @throws ValidationError if the task is to continue, but would start over */
+  private async chooseStart(
+    { id, queue, key, execution }: DeadLetterSummary,
+    to: string,
+  ): Promise<void> {
+    const { start } = this.settings;
+    const { queueId } = this.swarm.queues.get(to) ?? {};
+    const hasJournal =
+      queueId !== undefined &&
+      key !== null &&
+      to === queue &&
+      (await this.queue.withRedis((redis) => decideOnJournal(redis, { queueId, key }, id, start)));
+    if (hasJournal || start !== 'continue' || execution === null) return;
+    throw new ValidationError(
+      `Task "${key}"`,
+      `cannot continue, because ${to === queue ? 'its steps are not stored' : 'its steps belong to its own queue'}`,
+      'Replay it from the start if all of its nodes may run again.',
+    );
   }
 
   private async stopExecutions(summary: DeadLetterSummary): Promise<void> {

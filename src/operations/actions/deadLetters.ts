@@ -28,8 +28,8 @@ export function replayDeadLetters(
   options: ReplayOptions,
   control: ReplayControl = {},
 ): Promise<WithStop<Replayed>> {
-  const { to, edit } = options;
-  const request = { act: 'replay', ...logAs, to, edited: edit && Object.keys(edit) };
+  const { to, edit, start } = options;
+  const request = { act: 'replay', ...logAs, to, start, edited: edit && Object.keys(edit) };
   return perform(operator, request, options, async (report) => {
     // Count each dead letter at once, so that the entry of a replay that fails halfway has the count too.
     const onReplayed: ReplayControl['onReplayed'] = (deadLetter) => {

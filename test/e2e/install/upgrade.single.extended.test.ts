@@ -13,6 +13,7 @@ import { eventually } from '../../support/time/until';
 import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
 import { chainRoot } from '../../support/workflows/agentWorld';
 import { readTask } from '../../support/workflows/shapes/publishedShape';
+import { workflowActions } from '../../support/workflows/workflowActions';
 
 const MODEL_LINK = { from: 'Model', to: 'Root', as: 'ai_languageModel' } as const;
 const PAGES = ['a', 'b', 'c'];
@@ -36,6 +37,9 @@ const startWithRelease = (version: string) =>
         headless: true,
         userFolder: folder.path,
         packDist: undefined,
+        witness: {
+          answer: (key, count) => (key.startsWith('down-once') && count === 1 ? 503 : 200),
+        },
       }),
     );
     const install = async (next: string) => {
@@ -124,6 +128,38 @@ test.each(CHANGES)(
         expect(await getTask(redis, { queueId, key: 'plan' })).toMatchObject({ state: 'done' });
       }),
     );
+  },
+);
+
+test.each([
+  { from: LAST_RELEASE, to: CURRENT },
+  { from: CURRENT, to: LAST_RELEASE },
+])(
+  'an attempt that fails under $from continues at its failed node under $to',
+  async ({ from, to }) => {
+    world = await startWithRelease(from);
+    const node = nodesOf(world.credentials, world.witness.url);
+    const backoff = { initialBackoffSeconds: 86_400, maxBackoffMinutes: 1440 };
+    const nodes = [
+      { ...node.trigger('orders', backoff), typeVersion: 4 },
+      { ...node.effect('mail'), name: 'Mail' },
+      { ...node.effect('down-once', "={{ $('Mail').first().json }}"), name: 'Store' },
+    ];
+    await publish(world.n8n, draft('orders', nodes, inTurn('Trigger', 'Mail', 'Store')));
+    const task = () => readTask(world, 'orders', 'a');
+    await world.plain.publish('orders', { task_id: 'a', intent: 'order' });
+    await eventually(async () => expect(await task()).toMatchObject({ state: 'retrying' }));
+
+    await world.changeTo(to);
+    await world.plain.waitForConsumers('orders', 1);
+    await workflowActions(world).cli('queue', 'retry-now', 'orders', 'a');
+    await eventually(async () => expect(await task()).toMatchObject({ state: 'done' }));
+    expect((await task()).history.at(-1)?.start).toMatchObject({
+      from: 'failed_node',
+      node: 'Store',
+    });
+    const [first, ...later] = world.witness.bodies('down-once');
+    expect([world.witness.counts().get('mail'), later]).toEqual([1, [first]]);
   },
 );
 

@@ -27,7 +27,6 @@ function changeCore({ ExecuteContext, SupplyDataContext, TriggerContext, Workflo
       Object.defineProperty(workflow, 'nodeTypes', { writable: false });
     if (lacks(workflow, 'sub_executions'))
       Object.defineProperty(rest[2], 'executeWorkflow', { writable: false });
-    if (lacks(workflow, 'execution_state')) delete rest[2].currentNodeExecutionIndex;
     return isSkipped ? { data: inputData.main } : original();
   });
   override(ExecuteContext, 'getExecutionContext', function (original) {

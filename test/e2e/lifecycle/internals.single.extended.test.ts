@@ -309,18 +309,18 @@ describe("n8n's Engine 2.0", () => {
   });
 });
 
-test('if n8n lacks the internal API execution_state, a retry starts at the trigger and says why', async () => {
+test('if n8n lacks the internal API node_types, a retry starts at the trigger and says why', async () => {
   const store = node().http('Store', `http://127.0.0.1:${await freePort()}`);
   const nodes = [
     node().trigger('stateless', { maxAttempts: 2 }),
     node().effect('stateless'),
     store,
   ];
-  await publish(world.n8n, draft('without execution_state', nodes, inTurn(...namesOf(nodes))));
+  await publish(world.n8n, draft('without node_types, retried', nodes, inTurn(...namesOf(nodes))));
   await world.plain.publish('stateless', { task_id: 'a', intent: 'ask' });
   expect((await world.tasks.inState('stateless', 'dead_lettered')).start).toContain(
     'missing_internal',
   );
   expect(world.witness.bodies('stateless')).toHaveLength(2);
-  await reported('Every retry starts at the trigger');
+  await reported('every retry starts at the trigger');
 });

@@ -63,8 +63,12 @@ interface WorkerOptions {
   readonly provider?: Partial<ProviderOptions>;
 }
 
-/** Calls `useSharedN8n`, and returns steps for workers whose nodes fail on schedule. */
-export function retrySteps(mode: SharedMode = MODE) {
+/**
+ * Calls `useSharedN8n`, and returns steps for workers whose nodes fail on schedule.
+ *
+ * @param version the node version of the triggers, unless a worker has its own
+ */
+export function retrySteps(mode: SharedMode = MODE, version = NEWEST_VERSION) {
   const world = useSharedN8n({
     mode,
     witness: { answer: (key, count) => Number(key.split('.')[count + 1] ?? 200) },
@@ -86,7 +90,7 @@ export function retrySteps(mode: SharedMode = MODE) {
       ...options.trigger,
     });
     const id = await flow.publish(
-      atVersion(trigger, options.version ?? NEWEST_VERSION),
+      atVersion(trigger, options.version ?? version),
       options.settings,
     );
     const keys = (scope: string) =>

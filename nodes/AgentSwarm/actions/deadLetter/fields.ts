@@ -12,6 +12,7 @@ import { fromAi } from '../../../lib/forms/toolFields';
 const REASONS = {
   budget_exceeded: 'Budget Exceeded',
   canceled_by_user: 'Canceled by a User',
+  cannot_continue: 'Cannot Continue',
   crash_loop: 'Crash Loop',
   dead_lettered_by_workflow: 'Dead-Lettered by the Workflow',
   deadline_exceeded: 'Deadline Exceeded',

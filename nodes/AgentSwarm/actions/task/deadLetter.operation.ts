@@ -12,6 +12,6 @@ export const deadLetterOperation = outcomeOperation({
     ({ values, context }) =>
     (index) => {
       const { reason = `Dead-Letter in the node "${context.getNode().name}"` } = values(index);
-      return { kind: 'dead_letter', message: reason };
+      return { kind: 'dead_letter', message: reason, isAsked: true };
     },
 });

@@ -56,6 +56,7 @@ export const failOperation = outcomeOperation({
           : readRunError(written, hasError ? errors : [NO_ERROR], AUTHORED);
       return {
         kind: 'fail',
+        isAsked: true,
         error: {
           ...error,
           node: error.node ?? context.getNode().name,

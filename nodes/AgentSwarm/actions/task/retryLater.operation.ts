@@ -35,6 +35,7 @@ export const retryLaterOperation = outcomeOperation({
       const { delayMinutes } = options;
       return {
         kind: 'retry_later',
+        isAsked: true,
         afterMs:
           delayMinutes === undefined
             ? undefined

@@ -14,7 +14,6 @@ import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecor
 import { errorsWith, recordOf } from '../../n8nInternals/runData/nodeRuns';
 import {
   hasNoData,
-  isCall,
   isErrorItem,
   messageIn,
   partsOfError,
@@ -26,6 +25,7 @@ import { FailedRequests } from '../../n8nInternals/runningExecution/failedReques
 import type { FailedCall } from '../../n8nInternals/runningExecution/lifecycle';
 import { replaceNodeTypes } from '../../n8nInternals/runningExecution/nodeTypes';
 import { DIAGNOSIS, diagnosisOf, readRunError } from '../runError';
+import { callsWorkflow } from '../unmetered/paidNodes';
 import { isCode, kindOf } from '../workflowGraph';
 import {
   addNote,
@@ -113,7 +113,7 @@ class NodeErrors {
     if (typeof message !== 'string') return;
     const node = this.context.getNode();
     // n8n rebuilds the error of a sub-workflow from its message.
-    const ofCallee = isCall(node.type)
+    const ofCallee = callsWorkflow(node)
       ? (findNote(this.notes, message) ?? findNote(this.notes, description))
       : undefined;
     const note = ofCallee ?? this.read(node, message, [error], fieldsIn(context).itemIndex);

@@ -38,6 +38,12 @@ export interface UnmeteredFindings extends Pick<UnmeteredChange, 'workflow' | 't
   readonly calls: Record<string, Calls>;
 }
 
+/** Notes that an earlier attempt has listed a node, so that the next comparison removes it from the task's list. */
+export function assumeListed(flow: Readonly<Record<string, unknown>> = {}, name: string): void {
+  const { recorded } = (flow[FINDINGS] ?? {}) as Partial<UnmeteredFindings>;
+  if (recorded) recorded[ALL] = [...new Set([...(recorded[ALL] ?? []), name])];
+}
+
 /** The unmetered nodes found in the sub-workflows that one node has called. */
 export interface Calls {
   /** How many runs of the calling node have been inspected. */

@@ -114,6 +114,13 @@ export function postsToUnknownHost(node: INode): boolean {
   return url !== undefined && isLlmRequest(url, () => fieldsOfBody(node));
 }
 
+/** Whether an HTTP Request node asks a model for text or embeddings, whose responses the cache can hold. */
+export function postsLlmRequest(node: INode): boolean {
+  const url = isHttp(node) && isPaid(node) ? fixedUrlOf(textOf(node, 'url')) : undefined;
+  const api = url && recognizeApi('POST', url);
+  return typeof api === 'object' && (api.kind === 'text' || api.kind === 'embeddings');
+}
+
 /** Whether the node may turn out to send such a request, once its expressions have been evaluated. */
 export function mayPostToUnknownHost(node: INode): boolean {
   const url = unknownUrlOf(node);

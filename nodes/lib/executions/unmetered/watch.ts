@@ -36,7 +36,7 @@ import { parentContext } from '../../n8nInternals/runningExecution/subNode';
 import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
-import { hasCalledUnknownHost } from '../meteredRuns';
+import { hasCalledUnknownHost, isKeptNode } from '../meteredRuns';
 import { followingPlanIn, planOf } from '../meteringPlan';
 import {
   addNames,
@@ -268,7 +268,7 @@ class Watch {
       const isPaidMain =
         nodes.paid.some(({ name }) => name === node) && !nodes.models.includes(node);
       // After a fatal error the next node does not start.
-      if (!isPaidMain || fatalErrorOf(context)) return;
+      if (!isPaidMain || fatalErrorOf(context) || isKeptNode(context, node)) return;
       this.inProgress = node;
       await this.update(false);
     });

@@ -18,7 +18,9 @@ export interface BookedRequest {
   readonly at: number;
   /** The recorded usage and cost. Undefined for a cached response, which an earlier attempt of the task paid for. */
   readonly paid: PaidCall | undefined;
-  isReported?: true;
+  isReported?: true | undefined;
+  /** When a report replaced its cost, on the clock of `at`. */
+  reportedAt?: number | undefined;
 }
 
 const MAX_REQUESTS = 10_000;
@@ -38,12 +40,9 @@ export function bookedRequests(context: object): BookedRequest[] {
   return (holder.agentSwarmRequests ??= []);
 }
 
-/** Takes over the requests of the execution that this one continues, so that a report still replaces their cost. */
-export function inheritRequests(context: object, flow: Readonly<Record<string, unknown>>): void {
-  // Without a plan, the list is restored with the flow context.
-  const { agentSwarmRequests } = (flow[METERING_PLAN] ?? {}) as Holder;
-  if (agentSwarmRequests) bookedRequests(context).push(...agentSwarmRequests);
-}
+/** Reads the list from a flow context, which may be that of a saved execution. */
+export const requestsIn = (flow: Readonly<Record<string, unknown>>): readonly BookedRequest[] =>
+  ((flow[METERING_PLAN] ?? flow) as Holder).agentSwarmRequests ?? [];
 
 export function rememberRequest(context: Context, call: PaidCall | undefined): void {
   if (!mayBeReported(context)) return;

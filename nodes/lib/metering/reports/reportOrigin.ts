@@ -1,8 +1,11 @@
 import type { IExecuteFunctions, INode, ISourceData, ITaskData } from 'n8n-workflow';
 
 import type { CostReport, LiveToken } from '../../../../src/internal';
-import { markMeteredByName } from '../../executions/meteredRuns';
+import { isKeptNode, markMeteredByName, wasReported } from '../../executions/meteredRuns';
+import { assumeListed } from '../../executions/unmetered/findings';
 import { isModel, isPaid } from '../../executions/unmetered/paidNodes';
+import { labelOf } from '../../executions/unmetered/paidRuns';
+import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecord';
 import { recordOf, runsIn } from '../../n8nInternals/runData/nodeRuns';
 import { isTool } from '../../n8nInternals/runningExecution/execution';
 import { nodesOfWorkflow } from '../../n8nInternals/runningExecution/workflowNodes';
@@ -108,7 +111,8 @@ export class ReportOrigin {
       .flatMap(({ request }) => (request.isReported ? [] : [request]))
       .sort((one, other) => rank(one) - rank(other))
       .slice(0, report.requests);
-    for (const request of claimed) request.isReported = true;
+    for (const request of claimed)
+      Object.assign(request, { isReported: true, reportedAt: Date.now() });
     return claimed.length > 0 || fitting.some(({ reach }) => reach === 'any') ? claimed : undefined;
   }
 
@@ -126,7 +130,11 @@ export class ReportOrigin {
       const models = nodesOfWorkflow(context).filter(
         (node) => isModel(node) && below.some((one) => one.name === node.name),
       );
-      for (const node of [{ name }, ...models]) markMeteredByName(context, node.name);
+      for (const node of [{ name }, ...models]) {
+        if (isKeptNode(context, name) && !wasReported(context, node.name))
+          assumeListed(flowContextOf(context), labelOf(node.name));
+        markMeteredByName(context, node.name);
+      }
     }
     this.unmetered.clear();
   }
@@ -162,7 +170,9 @@ export class ReportOrigin {
       // n8n pauses an agent while its tools run, so the agent's `startTime` covers only its last step. Use the end time
       // of the previous node as the agent's start instead.
       const [before] = type.endsWith('.agent') ? run.source : [];
-      const from = endOf(before && runOf(before)) ?? run.startTime;
+      const ended = endOf(before && runOf(before)) ?? run.startTime;
+      // A kept run has its original time, which is earlier than that of the trigger.
+      const from = ended > run.startTime ? 0 : ended;
       const until = endOf(run) ?? 0;
       const during = beyond === 'any' ? [] : requests.filter(({ at }) => at > from && at <= until);
       if (during.some(({ node }) => node === name)) {

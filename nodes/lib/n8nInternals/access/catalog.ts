@@ -42,10 +42,6 @@ export const INTERNALS = {
     effect:
       'The end of an execution after a Wait node is unknown, and a sub-workflow cannot find the task of its caller.',
   },
-  execution_state: {
-    problem: 'the pending nodes of an execution cannot be replaced',
-    effect: 'Every retry starts at the trigger, and repeats the nodes before the failed one.',
-  },
   resume_token: {
     problem: 'runExecutionData.resumeToken is missing',
     effect: 'n8n may reject the request that resumes an execution waiting at Run in Parallel.',
@@ -128,12 +124,12 @@ export const INTERNALS = {
   node_types: {
     problem: 'workflow.nodeTypes is missing or cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered. Reuse Responses is off, and errors are classified without their headers and codes.',
+      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered. Reuse Responses is off, every retry starts at the trigger, and errors are classified without their headers and codes.',
   },
   request_helpers: {
     problem: 'the request helpers of a node cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage lists them as unmetered. Errors after which a node continues are classified by their message.',
+      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage lists them as unmetered. Errors after which a node continues are classified by their message, and a failed node repeats all its items.',
   },
   model_callbacks: {
     problem: 'a chat model ignores its list of callbacks',

@@ -26,6 +26,8 @@ interface Undeclared {
     readonly settings?: IWorkflowSettings;
     readonly nodeTypes?: INodeTypes;
   };
+  /** The node itself, of which `getNode` makes a deep copy. */
+  readonly node?: INode;
   readonly executeData?: Partial<IExecuteData>;
   /** For a sub-node, the node that it is attached to. */
   readonly parentNode?: INode;
@@ -49,8 +51,6 @@ interface AdditionalData {
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;
   };
-  /** The `executionIndex` of the next node run. */
-  currentNodeExecutionIndex?: number;
   /** The project that owns the running workflow. A sub-workflow has its own. */
   readonly projectId?: string;
   /** In a sub-workflow: the mode of the outermost execution. */

@@ -91,12 +91,17 @@ export async function readStartItems(
 /** A task that a node has postponed can start again before its execution has ended. */
 const END_WAIT_MS = 15_000;
 
-/** Reads the record of an execution that has ended, or is about to. Returns undefined if n8n does not keep it. */
+/**
+ * Reads the record of an execution that has ended. Returns undefined if n8n does not keep it.
+ *
+ * @param isEnding whether the execution is about to end, if it still runs
+ */
 export async function readEndedExecution(
   context: IExecuteFunctions,
   execution: string,
+  isEnding: boolean,
 ): Promise<IRunExecutionData | undefined> {
-  const giveUpAt = performance.now() + END_WAIT_MS;
+  const giveUpAt = performance.now() + (isEnding ? END_WAIT_MS : 0);
   while ((await readStatus(execution)) === 'running' && performance.now() < giveUpAt)
     await setTimeout(250);
   const record = await additionalData(context).getRunExecutionData?.(execution);

@@ -109,10 +109,6 @@ export const hasEnded = (run: ITaskData | undefined): run is ITaskData =>
 export const endTimeOf = ({ startTime, executionTime }: ITaskData): number =>
   startTime + executionTime;
 
-/** @param time Unix time in ms */
-export const wasRunningAt = (record: IRunExecutionData, node: string, time: number): boolean =>
-  runsIn(record, node).some((run) => run && run.startTime <= time && time <= endTimeOf(run));
-
 /** Returns whether a sub-node's run represents a model request, rather than a failure to supply the model. */
 export const wasCalled = (run: ITaskData): boolean => run.inputOverride !== undefined;
 

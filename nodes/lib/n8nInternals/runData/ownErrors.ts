@@ -24,7 +24,7 @@ export interface NodeRun {
 export const itemsOf = ({ task }: NodeRun): INodeExecutionData[] =>
   (task.data?.main ?? []).flatMap((items) => items ?? []);
 
-const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
+export const isAgent = (type: string): boolean => type.endsWith('langchain.agent');
 export const isCall = (type: string): boolean => type.endsWith('.executeWorkflow');
 
 export const lenientNodes = (nodes: readonly INode[]): LenientNode[] =>

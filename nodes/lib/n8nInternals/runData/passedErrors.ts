@@ -92,7 +92,7 @@ export class PassedErrors {
 
   /**
    * Main nodes run one at a time, but the run of AI Agent 3 covers only its last step. The trigger is skipped, because
-   * it runs after the restored nodes of an earlier attempt.
+   * the kept runs of an earlier attempt have their original times.
    */
   private runAt(time: number): NodeRun | undefined {
     return this.runs.find(({ task }) => endTimeOf(task) >= time && task.source.length > 0);

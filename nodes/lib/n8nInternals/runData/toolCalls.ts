@@ -91,7 +91,7 @@ function errorOf(
 }
 
 /** Reads a response such as `HTTP 503 There was an error: "Service unavailable"`. */
-function reportedError(response = ''): Fields | undefined {
+export function reportedError(response = ''): Fields | undefined {
   const [prefix = '', httpCode] = /^HTTP (\w+) /.exec(response) ?? [];
   const start = wordingsOf('toolError').find((text) => response.startsWith(text, prefix.length));
   if (start === undefined) return undefined;

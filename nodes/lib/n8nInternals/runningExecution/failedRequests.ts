@@ -61,7 +61,8 @@ export class FailedRequests {
   }
 }
 
-function errorInResponse(response: unknown, options: Fields): object | undefined {
+/** Returns what a response says about a failure, if the helper has not thrown for it. */
+export function errorInResponse(response: unknown, options: Fields): object | undefined {
   const { statusCode, headers, body, ok, error, errors } = fieldsIn(response);
   // Some nodes check the status themselves, and throw an error without the response's headers.
   if (wantsFullResponse(options) && Number(statusCode) >= 400) return { statusCode, headers, body };

@@ -16,7 +16,8 @@ import { afterNode } from './execution';
 
 const REMINDER = 'agentSwarmFailsLate';
 
-const isReminder = ({ metadata }: Partial<IExecuteData>): boolean => REMINDER in (metadata ?? {});
+export const isReminder = ({ metadata }: Partial<IExecuteData>): boolean =>
+  REMINDER in (metadata ?? {});
 
 /** The executions in which `failAtEnd` has registered its handler, each identified by its list of handlers. */
 const registered = new WeakSet<object>();

@@ -141,7 +141,7 @@ function beforeFirstNode(workflow: RunningWorkflow, prepare: Prepare): void {
         throw error;
       });
       // Look the type up again, because `prepare` may have replaced the node types.
-      return await run(workflow.nodeTypes.getByNameAndVersion(name, version));
+      return await run({ type: workflow.nodeTypes.getByNameAndVersion(name, version) });
     });
   const guarded = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   workflow.nodeTypes = guarded;

@@ -3,6 +3,8 @@ import type { INodeType, INodeTypes } from 'n8n-workflow';
 import { memoize } from '../../../../src/internal';
 import { undeclared } from '../access/context';
 
+export type { Run } from '../access/withExecute';
+
 /**
  * Replaces node types for this execution only. Each execution has its own workflow object, and only that object's
  * reference to the node type registry is replaced. The process-wide registry is not modified.

@@ -24,3 +24,11 @@ export function nextNote<T extends object>(
   counts.set(subject, count);
   return ((entry.agentSwarmNotes ??= {})[`${count} ${subject}`] ??= {});
 }
+
+/** Returns the notes of the running node, for a later attempt of the task. */
+export const runNotesOf = (context: IExecuteFunctions): Entry['agentSwarmNotes'] =>
+  (context.getExecuteData() as Entry).agentSwarmNotes;
+
+export function restoreRunNotes(context: IExecuteFunctions, notes: Entry['agentSwarmNotes']): void {
+  (context.getExecuteData() as Entry).agentSwarmNotes ??= notes;
+}

@@ -1,4 +1,4 @@
-import type { INode } from 'n8n-workflow';
+import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
 import { undeclared } from '../access/context';
 
@@ -36,3 +36,7 @@ export function stopOnError(node: INode): void {
   // Also turn off `continueOnFail`. Older workflows use this setting, and it overrides `onError`.
   Object.assign(node, { onError: 'stopWorkflow', continueOnFail: false, retryOnFail: false });
 }
+
+/** Like `getNode`, but without the cost of a deep copy. The result must not be changed. */
+export const nodeOf = (context: Pick<IExecuteFunctions, 'getNode'>): INode =>
+  undeclared(context).node ?? context.getNode();

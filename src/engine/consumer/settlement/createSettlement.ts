@@ -31,7 +31,7 @@ import { callbackFollowersJob, deriveSuccessorKey } from '../../tasks/outcomes/c
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
 import { TaskStateStore } from '../../tasks/lifecycle/taskState';
 import { WaitNodePoller } from '../../tasks/execution/waitNodePoller';
-import { decideNextState, waitsForQuota } from './retryPolicy';
+import { decideNextState, reconsider, waitsForQuota } from './retryPolicy';
 import { type LeasedTask, Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
 import type { IdWriter } from '../../tasks/lifecycle/idWriter';
@@ -122,6 +122,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
       ids,
       lists,
       recordTtlMs: 2 * settings.deduplicationMs,
+      deadJournalMs: settings.deadLetterPayloadMs,
       expectsOutputs: host.reportsOutputs,
     }),
     publisher,
@@ -149,6 +150,14 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
         random: Math.random(),
       });
     },
+    reconsider: (next, start, { task, attemptInfo }) =>
+      reconsider(next, start, {
+        task,
+        attemptInfo,
+        policy: settings.retry,
+        now: currentTime(),
+        random: Math.random(),
+      }),
     hasDeadLetter: (id, orRemoved) =>
       retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',

@@ -2,13 +2,13 @@ import { hostname } from 'node:os';
 
 import { mask } from '../../../base/core/mask';
 import type { UsageReport } from '../../../base/domain/usage';
-import type { Obstacle } from '../../../base/failures/classify';
 import type { Delivery } from '../../../base/domain/message';
 import { HEADER, MAX_FAILURE_BYTES } from '../../../base/domain/names';
 import { currentTime } from '../../../base/core/time';
 import { shorten } from '../../../base/core/text';
 import {
   attemptsOf,
+  type DeadLetterCause,
   type FailureContext,
   type Reason,
   type Task,
@@ -91,7 +91,7 @@ export function attemptEntry(
   delayMs: number,
   counts: boolean,
   now = currentTime(),
-  obstacle?: Obstacle,
+  details?: Pick<HistoryEntry, 'obstacle' | 'asked' | 'reason'>,
 ): string {
   const at = new Date(now).toISOString();
   const login = credential === undefined ? 'parameter' : 'credential';
@@ -104,10 +104,16 @@ export function attemptEntry(
     node: node && shorten(node, MAX_ATTEMPT),
     status: httpStatus,
     login: condition === 'unauthorized' ? login : undefined,
-    obstacle,
+    ...details,
   };
   return JSON.stringify(entry);
 }
+
+/** Returns the history entry, as JSON, with which a dead letter's journal records the end of the task. */
+export const lastEntry = (
+  { reason, message, error }: DeadLetterCause,
+  cue?: Pick<HistoryEntry, 'obstacle' | 'asked'>,
+): string => attemptEntry(error ?? { message }, 0, true, currentTime(), { ...cue, reason });
 
 function fit(context: FailureContext): string {
   const whole = JSON.stringify(context);

@@ -12,15 +12,25 @@ import { randomDelay, roundDelay } from '../../../base/rabbitmq/delayQueues';
 import {
   classifyError,
   isServerUnavailable,
-  type Obstacle,
+  isServiceError,
   PAUSED_BY_A_PERSON,
 } from '../../../base/failures/classify';
+import {
+  type EarlierAttempt,
+  mayBeOutdated,
+  START_OVER,
+  type StartingPoint,
+} from '../../../base/failures/startingPoint';
+import { shorten } from '../../../base/core/text';
 
 /**
  * A task's next state. `by` is set if a node decided the state, for example `complete` for Task: Complete. It is absent
  * if the state follows from how the execution ended.
  */
-export type NextState = Decision & { readonly by?: TaskOutcomeKind };
+export type NextState = Decision & { readonly by?: TaskOutcomeKind; readonly cue?: Cue };
+
+/** What the history tells the next attempt about a run, apart from its error. */
+export type Cue = Pick<EarlierAttempt, 'obstacle' | 'asked'>;
 
 type Decision =
   | { readonly kind: 'done' }
@@ -40,7 +50,6 @@ type Decision =
        */
       readonly snoozesAnew?: boolean;
       readonly error: RunError;
-      readonly obstacle?: Obstacle | undefined;
     }
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };
 
@@ -156,6 +165,32 @@ function failed(
     case 'retryable':
       return retryInOutage(error, given) ?? retry(error, given, retryDelay(error, given, true));
   }
+}
+
+/** Leaves room for the remedy within the length limit of a dead letter's message. */
+const MAX_CAUSE = 300;
+
+/**
+ * Looks again at the dead letter of an attempt that has kept steps, whose output may be the cause. The task is
+ * retried if it has attempts left and repeating its reads can help. Otherwise the message names the remedy.
+ */
+export function reconsider(
+  next: Extract<NextState, { kind: 'dead_lettered' }>,
+  start: StartingPoint | undefined,
+  given: RetryContext,
+): NextState {
+  const { error, message } = next.cause;
+  if (!error || start?.from !== 'failed_node' || next.cue?.asked) return next;
+  if (given.policy.ifRunFails === 'retry' && mayBeOutdated(error.httpStatus, start)) {
+    const again = retry(error, given, retryDelay(error, given, true));
+    if (again.kind === 'retry') return { ...next, ...again };
+  }
+  const mayNeedToken = error.condition === 'unauthorized' && error.credential === undefined;
+  if (!start.kept_write || error.remedy || (isServiceError(error) && !mayNeedToken)) return next;
+  const kept = `The steps up to "${shorten(start.kept_write, 60)}" did not run again`;
+  const remedy = `${kept}. If their output is the cause, ${START_OVER}.`;
+  const cause = shorten(message, MAX_CAUSE).replace(/\.?$/, '.');
+  return { ...next, cause: { ...next.cause, message: `${cause} ${remedy}` } };
 }
 
 /** Returns whether an error is that of a daily quota, and the trigger holds its queue for it. */

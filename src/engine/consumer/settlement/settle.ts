@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Callbacks } from '../../callbacks/callbacks';
 import { currentTime } from '../../../base/core/time';
 import { obstacleOf } from '../../../base/failures/classify';
+import type { StartingPoint } from '../../../base/failures/startingPoint';
 import { parseMembership } from '../../../base/domain/groups';
 import { deadLetterIdOf } from '../../../base/messages/encode';
 import type { Ack, Delivery } from '../../../base/domain/message';
@@ -32,8 +33,8 @@ import { joinedGroup } from '../../../base/messages/grants';
 import { releaseOf } from '../../../base/messages/release';
 import { newWaitLimitId } from '../../../base/messages/waitLimit';
 import { unmarkAccepted } from '../../tasks/records/accepted';
-import { attemptEntry, failureContext } from './failureContext';
-import { deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
+import { attemptEntry, failureContext, lastEntry } from './failureContext';
+import { type Cue, deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';
 import type { RedisClient } from '../../../base/redis/client';
 import { afterEnd } from '../../tasks/outcomes/afterEnd';
@@ -52,6 +53,12 @@ interface SettlementOptions {
   readonly declaredDelayMs: number;
   readonly workflow: WorkflowName;
   decideNextState(result: RunResult, leased: LeasedTask, quota?: QuotaVerdict): NextState;
+  /** See `reconsider` in `retryPolicy.ts`. */
+  reconsider(
+    next: Extract<NextState, { kind: 'dead_lettered' }>,
+    start: StartingPoint | undefined,
+    leased: LeasedTask,
+  ): NextState;
   /** Holds the queue if the run has failed at a daily quota, and the trigger is set to wait for it. */
   reachedQuota(leased: LeasedTask, result: RunResult): Promise<QuotaVerdict | undefined>;
   /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
@@ -309,9 +316,13 @@ export class Settlement {
       result.kind === 'retry_later' ? await options.postponed(leased.task, result) : result;
     const quota = await options.reachedQuota(leased, result);
     const next = options.decideNextState(applied, leased, quota);
-    if (next.kind !== 'retry') return next;
+    if (next.kind !== 'retry' && next.kind !== 'dead_lettered') return next;
     const obstacle = obstacleOf(result);
-    return { ...next, obstacle: quota && obstacle === 'busy' ? 'quota' : obstacle };
+    const asked = 'isAsked' in result && result.isAsked ? true : undefined;
+    const cue = { obstacle: quota && obstacle === 'busy' ? 'quota' : obstacle, asked } as const;
+    if (next.kind === 'retry' || !next.cause.error) return { ...next, cue };
+    const start = await options.taskState.readStart(leased.task);
+    return options.reconsider({ ...next, cue }, start, leased);
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {
@@ -329,14 +340,14 @@ export class Settlement {
         if (!next.by) await this.options.taskState.cancel(task);
         return { result: { kind: 'canceled' } };
       case 'retry': {
-        const { delayMs, counts, isFree = false, snoozesAnew = false, error, obstacle } = next;
+        const { delayMs, counts, isFree = false, snoozesAnew = false, error, cue } = next;
         const retry = {
           id: randomUUID(),
           delayMs,
           attempt: attemptInfo.attempt + (counts ? 1 : 0),
           snoozes: snoozesAnew ? 0 : attemptInfo.snoozes + (counts || isFree ? 0 : 1),
         };
-        const entry = attemptEntry(error, delayMs, counts, currentTime(), obstacle);
+        const entry = attemptEntry(error, delayMs, counts, currentTime(), cue);
         const result = { kind: 'retried', retry, counts } as const;
         const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
         const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;
@@ -352,7 +363,7 @@ export class Settlement {
         return await this.scheduleRetry(leased, request, { kind: 'waiting', retry });
       }
       case 'dead_lettered':
-        return await this.recordDeadLetter(leased, next.cause, by);
+        return await this.recordDeadLetter(leased, next.cause, by, next.cue);
     }
   }
 
@@ -370,12 +381,19 @@ export class Settlement {
     { task, lease }: LeasedTask,
     cause: DeadLetterCause,
     by: TaskOutcomeKind,
+    cue: Cue | undefined,
   ): Promise<RecordedState> {
-    const { reason } = cause;
-    const ran = cause.error !== undefined || by === 'dead_letter';
+    const { reason, error } = cause;
+    const ran = error !== undefined || by === 'dead_letter';
     const failure = await this.buildFailure(task, cause, ran);
     const deadLetterRecord = { deadId: randomUUID(), reason, failure };
-    const status = await this.options.taskState.recordDeadLetter(task, lease, deadLetterRecord, by);
+    const attempt = { entry: lastEntry(cause, cue), error, by };
+    const status = await this.options.taskState.recordDeadLetter(
+      task,
+      lease,
+      deadLetterRecord,
+      attempt,
+    );
     if (status !== 'recorded') return notRecorded(status);
     return {
       result: { kind: 'dead_lettered', reason },

@@ -1,91 +1,92 @@
-import { retryWhileUnavailable } from '../../../base/core/retryWhileUnavailable';
-import { currentTime } from '../../../base/core/time';
-import { attemptsOf, type LiveToken } from '../../../base/domain/task';
-import {
-  atTrigger,
-  chooseStartingPoint,
-  type EarlierAttempt,
-  type RunIdentity,
-  type StartingPoint,
-} from '../../../base/failures/startingPoint';
-import type { RedisClient, WithRedis } from '../../../base/redis/client';
+import type { LiveToken } from '../../../base/domain/task';
+import type { EarlierAttempt, StartingPoint } from '../../../base/failures/startingPoint';
+import type { RedisClient } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
 import { readTask } from '../../../base/redis/taskRecord';
+import { continueNumbering } from '../../../llm/responseCache/requestNames';
 import { continueOccurrences } from '../../dispatch/occurrences';
-import { type HistoryEntry, isCrash } from '../records/historyEntries';
+import { earlierAttemptsIn } from '../records/historyEntries';
+import { isKept, ROOT } from '../steps/step';
+import type { StepTree } from '../steps/stepTree';
+import { readJournal, type StoredJournal } from '../steps/storage';
 
-/** How long an execution waits for Redis before it gives up and repeats the earlier nodes, in ms. */
-const REDIS_WAIT_MS = 20_000;
+/** What Redis knows of the attempts before the current one. */
+export interface PastAttempts {
+  /** The attempts since the task was sent or replayed, oldest first. */
+  readonly attempts: readonly EarlierAttempt[];
+  readonly stored: StoredJournal | undefined;
+  /** Whether the task had a journal, or may have had one before its replay, and that journal is gone. */
+  readonly isLost: boolean;
+}
 
-export interface StartingRun extends RunIdentity {
-  readonly execution: string;
-  /** The ID of the n8n installation. */
-  readonly instance: string;
-  readRecord(execution: string): Promise<Parameters<typeof chooseStartingPoint>[2]>;
+export async function readPastAttempts(
+  redis: RedisClient,
+  token: LiveToken,
+): Promise<PastAttempts> {
+  const task = await readTask(redis, token, 'history', 'historyBeforeReplay', 'journalKey');
+  const attempts = earlierAttemptsIn(task.history);
+  // Without this field, a journal under the task's key is that of an earlier task.
+  const stored = task.journalKey === undefined ? undefined : await readJournal(redis, token);
+  const hasExpired = attempts.length === 0 && task.historyBeforeReplay === undefined;
+  return { attempts, stored, isLost: !stored && (task.journalKey !== undefined || hasExpired) };
 }
 
 export interface AttemptStart {
-  readonly start: StartingPoint;
-  /** The cache keys of the LLM requests whose responses are part of the restored output. */
-  readonly usedNames: readonly string[];
+  /** Undefined if every attempt starts at the trigger. The journal is then deleted. */
+  readonly start: StartingPoint | undefined;
+  /** Whether to delete the cached LLM responses. */
+  readonly forgetsResponses: boolean;
+  /** Set if the attempt keeps steps. */
+  readonly continues?: {
+    readonly steps: StepTree;
+    /** The fencing token of the attempt that has recorded them. */
+    readonly fence: number;
+    /** The IDs of the n8n installation and of the new execution. */
+    readonly instance: string;
+    readonly execution: string;
+  };
 }
 
 /**
- * Chooses where a later attempt starts, and records that in the task's history. An attempt that continues also takes over
- * everything that the previous attempt had numbered before the failed node. Never rejects.
+ * Records in the task's history where an attempt starts. An attempt that continues also takes over what its kept steps
+ * have numbered: LLM requests, chat turns, and equal tasks of a sub-workflow. Idempotent.
  */
-export async function startAttempt(
-  withRedis: WithRedis,
+export async function recordStart(
+  redis: RedisClient,
   token: LiveToken,
-  run: StartingRun,
-): Promise<AttemptStart> {
-  const patiently: WithRedis = (operation) =>
-    retryWhileUnavailable(() => withRedis(operation), { limitMs: REDIS_WAIT_MS });
-  try {
-    const earlier = await patiently((redis) => readEarlier(redis, token));
-    const previous = earlier.at(-1)?.execution;
-    // A record can be large, so read it only if the choice depends on it.
-    const isNeeded =
-      previous && chooseStartingPoint(run, earlier, 'no_record').reason === 'no_record';
-    const record = isNeeded ? await run.readRecord(previous) : 'no_record';
-    const start = chooseStartingPoint(run, earlier, record);
-    const continued =
-      start.from === 'failed_node' && typeof record === 'object' ? record : undefined;
-    const until = continued?.failed?.startedAt;
-    return await patiently(async (redis) => {
-      if (previous && until) await continueOccurrences(redis, run, previous, until);
-      const { queueId, key, fence } = token;
-      const keys = { task: redis.keys.task(queueId, key), cache: redis.keys.answers(queueId, key) };
-      const args = {
-        fence,
-        start: JSON.stringify(start),
-        previous: continued?.tasks[0]?.fence,
-        untilMs: until,
-      };
-      return { start, usedNames: await recordStartScript.run(redis, keys, args) };
-    });
-  } catch {
-    return { start: atTrigger('no_history'), usedNames: [] };
-  }
-}
-
-async function readEarlier(redis: RedisClient, token: LiveToken): Promise<EarlierAttempt[]> {
-  const { history } = await readTask(redis, token, 'history');
-  return attemptsOf(history).map((entry: HistoryEntry) => ({
-    ...entry,
-    ageMs: currentTime() - Date.parse(entry.at),
-    hasCrashed: isCrash(entry),
-  }));
+  { start, forgetsResponses, continues }: AttemptStart,
+): Promise<void> {
+  const steps = continues?.steps.below(ROOT) ?? [];
+  const keptUntil = steps
+    .filter(isKept)
+    .reduce((last, { at, ms = 0 }) => Math.max(last, at + ms), 0);
+  if (continues && start?.from === 'failed_node')
+    await continueOccurrences(redis, continues, start.execution, keptUntil);
+  // An agent that calls its tools itself sends all its requests again, also those before a kept tool call.
+  const agent = steps.find((step) => step.effect === 'llm' && !isKept(step));
+  const { queueId, key, fence } = token;
+  const keys = { task: redis.keys.task(queueId, key), cache: redis.keys.answers(queueId, key) };
+  const usedNames = await recordStartScript.run(redis, keys, {
+    fence,
+    start: start && JSON.stringify(start),
+    forgetsResponses,
+    forgetsSteps: start === undefined,
+    previous: continues?.fence,
+    untilMs: Math.min(keptUntil, agent?.at ?? Infinity),
+  });
+  continueNumbering(token, usedNames);
 }
 
 const recordStartScript = luaScript(__dirname, 'recordStart', {
   keys: { task: lua.key, cache: lua.key },
   args: {
     fence: lua.numeral,
-    start: lua.text,
+    start: lua.optional(lua.text),
+    forgetsResponses: lua.flag,
+    forgetsSteps: lua.flag,
     previous: lua.optional(lua.number),
-    untilMs: lua.optional(lua.number),
+    untilMs: lua.number,
   },
   reply: lua.reply<string[]>(),
 });

@@ -135,6 +135,7 @@ export class HeldTasks {
       record: keys.task(queueId, key),
       place: keys.setAside(queueId, key),
       responses: keys.answers(queueId, key),
+      steps: keys.steps(queueId, key),
     }));
     const changes = all.map(({ action, held }) => ({
       // List no new tasks while Redis is nearly full, because a full Redis would let no task start.
@@ -193,7 +194,13 @@ const heldTasksScript = luaScript(__dirname, 'heldTasks', {
     held: lua.key,
     cancellations: lua.key,
     expiries: lua.key,
-    tasks: lua.list({ marker: lua.key, record: lua.key, place: lua.key, responses: lua.key }),
+    tasks: lua.list({
+      marker: lua.key,
+      record: lua.key,
+      place: lua.key,
+      responses: lua.key,
+      steps: lua.key,
+    }),
   },
   args: {
     changes: lua.list({

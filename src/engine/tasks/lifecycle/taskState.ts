@@ -56,6 +56,10 @@ export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter', {
     fingerprint: lua.text,
     ttlMs: lua.number,
     by: lua.choice<TaskOutcomeKind>(),
+    entry: lua.text,
+    keepMs: lua.number,
+    failedIn: lua.text,
+    mayRejectResponse: lua.flag,
   },
   reply: lua.reply<'dead_lettered' | NotRecorded>(),
 });
@@ -106,6 +110,8 @@ export interface TaskStateStoreOptions {
   readonly queueId: string;
   /** How long the record of a finished task is kept. */
   readonly recordTtlMs: number;
+  /** How long a dead letter's journal is kept, in ms, or 0 to leave its TTL unchanged. */
+  readonly deadJournalMs: number;
   readonly waitForRedis: WaitForRedis;
   readonly ids: IdWriter;
   readonly lists: ListWriter;
@@ -150,6 +156,12 @@ interface Finish {
 const LATE_LIMIT_MS = 60_000;
 
 const NOT_REPORTED = JSON.stringify(omitted('not_reported'));
+
+/** The arguments of `evictRejected.lua`. */
+const blameOf = (error: RetryRequest['error']) => ({
+  failedIn: error?.node ?? '',
+  mayRejectResponse: error !== undefined && mayRejectResponse(error),
+});
 
 /** Records task state transitions. Retries while Redis is unavailable, which is safe as every script is idempotent. */
 export class TaskStateStore {
@@ -210,8 +222,7 @@ export class TaskStateStore {
       taskKey: task.key,
       copyStatus: copy.status,
       releaseMs,
-      failedIn: error?.node ?? '',
-      mayRejectResponse: error !== undefined && mayRejectResponse(error),
+      ...blameOf(error),
       by,
     };
     await waitForRedis(() => this.options.ids.extend(task, retry.delayMs));
@@ -255,12 +266,22 @@ export class TaskStateStore {
     task: Task,
     lease: Lease,
     deadLetterRecord: DeadLetterRecord,
-    by: TaskOutcomeKind,
+    { entry, error, by }: Pick<RetryRequest, 'entry' | 'error' | 'by'>,
   ): Promise<RecordResult> {
-    const { redis, waitForRedis, recordTtlMs: ttlMs, lists } = this.options;
+    const { redis, waitForRedis, recordTtlMs: ttlMs, deadJournalMs: keepMs, lists } = this.options;
     const { messageId, fingerprint } = task;
     const keys = { task: this.keyOf(task) };
-    const args = { ...deadLetterRecord, fence: lease.fence, messageId, fingerprint, ttlMs, by };
+    const args = {
+      ...deadLetterRecord,
+      ...blameOf(error),
+      fence: lease.fence,
+      messageId,
+      fingerprint,
+      ttlMs,
+      by,
+      entry,
+      keepMs,
+    };
     const result = await waitForRedis(() => recordDeadLetterScript.run(redis, keys, args));
     lists.changed(task.key);
     return result === 'dead_lettered' ? 'recorded' : result;
@@ -279,6 +300,12 @@ export class TaskStateStore {
       readTask(redis, { queueId, key }, 'outcome', 'outcomeData'),
     );
     return outcome ? parseOutcome(outcome, outcomeData) : undefined;
+  }
+
+  /** Reads where the task's current attempt has started. */
+  async readStart({ key }: Task): Promise<TaskRecord<'start'>['start']> {
+    const { redis, queueId, waitForRedis } = this.options;
+    return (await waitForRedis(() => readTask(redis, { queueId, key }, 'start'))).start;
   }
 
   /** Reads the task's attempt history, last execution ID and LLM usage, for `failureContext`. */

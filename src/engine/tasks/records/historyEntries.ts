@@ -1,6 +1,11 @@
+import { currentTime } from '../../../base/core/time';
 import { type Attempt, attemptsOf } from '../../../base/domain/task';
 import type { Obstacle } from '../../../base/failures/classify';
-import type { RejectedLogin, StartingPoint } from '../../../base/failures/startingPoint';
+import type {
+  EarlierAttempt,
+  RejectedLogin,
+  StartingPoint,
+} from '../../../base/failures/startingPoint';
 import type { TaskRecord } from '../../../base/redis/taskRecord';
 
 /**
@@ -26,6 +31,7 @@ export interface HistoryEntry extends Attempt {
   readonly status?: number | undefined;
   readonly login?: RejectedLogin | undefined;
   readonly obstacle?: Obstacle | undefined;
+  readonly asked?: true | undefined;
   readonly start?: StartingPoint | undefined;
   readonly run?: RunMark | undefined;
   /**
@@ -55,6 +61,28 @@ export const isCut = ({ counts, error }: Attempt): boolean =>
 /** Recognises the entry that is written when a dead-lettered task's execution succeeds after all. */
 export const isOverturned = ({ counts, delay_ms, error }: Attempt): boolean =>
   counts === true && delay_ms === undefined && error.startsWith('dead-lettered: ');
+
+/** The reasons of a dead letter whose execution was ended from outside, or may still be running. */
+const CUT_OFF: Readonly<Record<string, EarlierAttempt['cutOffBy']>> = {
+  canceled_by_user: 'crash',
+  crash_loop: 'crash',
+  wait_timeout: 'timeout',
+};
+
+/** Reads how each attempt in a stored history has ended, oldest first. */
+export const earlierAttemptsIn = (history: string | undefined): EarlierAttempt[] =>
+  attemptsOf(history)
+    .filter((entry) => !isWait(entry) && !isCut(entry))
+    .map((entry: HistoryEntry) => ({
+      ...entry,
+      ageMs: currentTime() - Date.parse(entry.at),
+      leasedAt: entry.run?.[0],
+      cutOffBy: isCrash(entry)
+        ? 'crash'
+        : isTimeout(entry)
+          ? 'timeout'
+          : CUT_OFF[entry.reason ?? ''],
+    }));
 
 export interface NumberedEntry extends HistoryEntry {
   /** The attempt that the entry belongs to. */

@@ -29,14 +29,14 @@ test.concurrent('a database that is down does not repeat the mail', async () => 
   expect(task).toMatchObject({ effects: { Mail: 1 }, starts: ['Store'] });
 });
 
-test.concurrent('the failed node repeats all of its items', async () => {
+test.concurrent('the failed node repeats only its failed item', async () => {
   const task = await run('items', (made) => [
     parallelCallers(world)
       .items(['a', 'b', 'c'])
       .map((part) => made.append(part)),
     made.append(post(made, 'Mail', [200, 503])),
   ]);
-  expect(task).toMatchObject({ state: 'done', effects: { Mail: 6 }, starts: ['Mail'] });
+  expect(task).toMatchObject({ state: 'done', effects: { Mail: 4 }, starts: ['Mail'] });
 });
 
 test.concurrent(
@@ -182,12 +182,13 @@ test.concurrent.each([true, false])(
 );
 
 test.concurrent('a step after Extend Lease gets its longer lease again', async () => {
-  const task = await run('extended', (made) => [
+  const flow = await worker('extended', (made) => [
     made.append(post(made, 'Mail')),
     made.append(node.task('Extend', 'extendLease')),
     made.append(post(made, 'Step', [503])),
   ]);
-  expect(task).toMatchObject({ state: 'done', effects: { Mail: 1 }, starts: ['Extend'] });
+  expect(await flow.run()).toMatchObject({ state: 'done', effects: { Mail: 1 }, starts: ['Step'] });
+  expect(await flow.hints('Extend')).toEqual([]);
 });
 
 test.concurrent('tasks that fail together each get their own output back', async () => {

@@ -96,12 +96,9 @@ test.concurrent.each([
   expect(task.usage).not.toHaveProperty('unmetered_nodes');
 });
 
-test.concurrent.each([
-  ['caller', 2],
-  ['callee', 4],
-])(
-  'a sub-workflow that starts again reports each request of the %s once',
-  async (sender, calls) => {
+test.concurrent.each(['caller', 'callee'])(
+  'a sub-workflow that fails reports each request of the %s once',
+  async (sender) => {
     const callers = parallelCallers(world);
     const task = await run(`sent-by-${sender}`, async (made) => {
       for (const part of callers.items(['a', 'b'])) made.append(part);
@@ -115,8 +112,8 @@ test.concurrent.each([
     });
     expect(task).toMatchObject({
       starts: ['Call'],
-      effects: { Image: calls },
-      usage: { calls, cost_usd: calls / 2 },
+      effects: { Image: 2 },
+      usage: { calls: 2, cost_usd: 1 },
     });
   },
 );

@@ -29,22 +29,19 @@ test.concurrent.each([
   },
 );
 
-test.concurrent(
-  'a sub-workflow that fails after a wait starts again, with its cached response',
-  async () => {
-    const task = await run('suspended', async (made) => {
-      made.append(post(made, 'Mail'));
-      await call(made, (inner) => [
-        chain(inner),
-        suspend(inner),
-        inner.append(post(inner, 'Store', [503])),
-      ]);
-    });
-    expect(task).toMatchObject({
-      state: 'done',
-      starts: ['Call'],
-      effects: { Mail: 1, Store: 2 },
-      paid: 1,
-    });
-  },
-);
+test.concurrent('a sub-workflow that fails after a wait continues there', async () => {
+  const task = await run('suspended', async (made) => {
+    made.append(post(made, 'Mail'));
+    await call(made, (inner) => [
+      chain(inner),
+      suspend(inner),
+      inner.append(post(inner, 'Store', [503])),
+    ]);
+  });
+  expect(task).toMatchObject({
+    state: 'done',
+    starts: ['Call'],
+    effects: { Mail: 1, Store: 2 },
+    paid: 1,
+  });
+});

@@ -1,5 +1,6 @@
 import { parallelCallers } from '../../../support/workflows/parallelCallers';
 import { mailAndStore, post, retrySteps, TASK } from '../../../support/workflows/retrySteps';
+import { MODE } from '../../../support/n8n/mode';
 import type { Flow } from '../../../support/workflows/shapes';
 import { ai, core } from '../../../support/workflows/shapes/flow';
 import {
@@ -11,17 +12,11 @@ import {
   searchDocuments,
 } from '../../../support/workflows/shapes/steps';
 
-const { world, node, worker, run, reaches, cli, hook } = retrySteps();
+const { world, node, worker, run, reaches, cli, hook } = retrySteps(MODE, 4);
 
-describe('a retry starts at the trigger', () => {
+describe('with Failed Node, a retry starts at the trigger', () => {
   test.concurrent.each<[string, string[], (made: Flow) => unknown, Parameters<typeof run>[2]]>([
     ['after a second 401', ['Store', 'unauthorized'], mailAndStore(401, 401), {}],
-    [
-      'if failures are not saved',
-      ['no_record'],
-      mailAndStore(503),
-      { settings: { saveDataErrorExecution: 'none' } },
-    ],
     ['if Retry From says so', [], mailAndStore(503), { trigger: { retryFrom: 'trigger' } }],
     ['in version 3', [], mailAndStore(503), { version: 3 }],
   ])('%s', async (what, starts, build, options) => {
@@ -125,15 +120,20 @@ describe('a retry starts at the trigger', () => {
     await reaches('replayed', 'a', 'done');
     expect(await flow.ended()).toMatchObject({ starts: ['Store', 'replay'], effects: { Mail: 2 } });
   });
+});
 
-  test.concurrent('in a batch', async () => {
+test.concurrent(
+  'the tasks of a failed batch start again, and then continue on their own',
+  async () => {
     const flow = await worker('batched', mailAndStore(503, 503, 503, 503), {
       trigger: { batchSize: 2, batchWaitMs: 60_000 },
     });
     const tasks = await Promise.all([flow.run('a'), flow.run('b')]);
-    expect(tasks).toMatchObject(Array(2).fill({ state: 'done', starts: ['batch'] }));
-  });
-});
+    expect(tasks).toMatchObject(
+      Array(2).fill({ state: 'done', starts: ['Store'], effects: { Mail: 4 } }),
+    );
+  },
+);
 
 test.concurrent(
   'version 3 continues at the failed node if Retry From says so, and still retries Respond to Webhook',

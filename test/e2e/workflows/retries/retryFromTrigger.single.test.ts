@@ -5,14 +5,15 @@ import {
   retrySteps,
   TASK,
 } from '../../../support/workflows/retrySteps';
+import { MODE } from '../../../support/n8n/mode';
 import type { Flow } from '../../../support/workflows/shapes';
 import { ai, type Part } from '../../../support/workflows/shapes/flow';
 import { editAndPublish } from '../../../support/workflows/shapes/publishedShape';
 import { bareAgent, chatModel, suspend } from '../../../support/workflows/shapes/steps';
 
-const { world, node, worker, branches, reaches, cli } = retrySteps();
+const { world, node, worker, branches, reaches, cli } = retrySteps(MODE, 4);
 
-describe('a retry starts at the trigger', () => {
+describe('with Failed Node, a retry starts at the trigger', () => {
   const handledBy = (handler: () => Part) => (made: Flow) => {
     made.append(post(made, 'Mail'));
     const store = made.append({ ...post(made, 'Store', [503]), ...HAS_ERROR_OUTPUT });

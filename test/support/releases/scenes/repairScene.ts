@@ -177,7 +177,11 @@ async function leaveReplays({ release, servers, client, consume }: Stage): Promi
 async function leaveContinuation(stage: Stage): Promise<void> {
   const { release, client, consume } = stage;
   const { withRedis } = client;
-  const { startAttempt, SavedTurns } = internalsOf(stage);
+  const { recordStart, SavedTurns } = internalsOf(stage);
+  /** Release 1.3.0 has this function instead of `recordStart`. */
+  const { startAttempt } = release.internal('internal') as {
+    startAttempt?: (...given: unknown[]) => Promise<unknown>;
+  };
   const { numberOccurrence } = release.internal(
     'engine/dispatch/occurrences',
     'dispatch/occurrences',
@@ -191,7 +195,7 @@ async function leaveContinuation(stage: Stage): Promise<void> {
   const delivery = host.runs[1]?.items[0]?.swarm.delivery ?? '';
   const token = client.tokenOf(delivery);
   await beginExecution(stage, delivery, '94');
-  await startAttempt(withRedis, token, {
+  await startAttempt?.(withRedis, token, {
     tasks: [token],
     execution: '94',
     instance: INSTALLATION,
@@ -200,6 +204,14 @@ async function leaveContinuation(stage: Stage): Promise<void> {
       failed: { name: 'Fetch Page', startedAt: Date.now(), isInterrupted: false },
     }),
   });
+  const start = {
+    from: 'failed_node',
+    reason: 'unavailable',
+    node: 'Fetch Page',
+    execution: '93',
+  } as const;
+  if (!startAttempt)
+    await withRedis((redis) => recordStart(redis, token, { start, forgetsResponses: false }));
   await new SavedTurns(withRedis, token, 'chat').note(TURN, 0);
   await withRedis((redis) => numberOccurrence(redis, { ...OCCURRENCE, id: 'first call' }));
   const unpriced = { ...paidBy(stage, '', 0), assumed: 2 * release.engine.DOLLAR };

@@ -90,6 +90,11 @@ export class Flow {
     return from;
   }
 
+  /** Adds a node without connections, such as a sticky note. */
+  place(part: Part): void {
+    this.add(part);
+  }
+
   /** Continues the main path at an output of an earlier node, and returns the new node's name. */
   branch(from: string, output: number, part: Part): string {
     this.last = this.add(part);

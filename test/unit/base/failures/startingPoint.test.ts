@@ -3,95 +3,107 @@ import type { RunError, RunResult } from '../../../../src/base/domain/outcome';
 import { type Obstacle, obstacleOf } from '../../../../src/base/failures/classify';
 import { UNHANDLED_FAILURES } from '../../../../src/base/failures/rules';
 import {
-  chooseStartingPoint,
+  chooseDepth,
+  describeStart,
   type EarlierAttempt,
-  type PreviousRun,
+  type RetryFrom,
+  type Situation,
+  type StartingPoint,
   type StartReason,
 } from '../../../../src/base/failures/startingPoint';
 
-const OWN = {
-  test: false,
-  queueId: 'q',
-  key: 'a',
-  fingerprint: 'f',
-  since: 5,
-  fence: 9000,
-} as const;
-const SAVED = { ...OWN, fence: 5001 };
-const CURRENT = { tasks: [OWN], workflow: 'w', content: 'c' };
-const LAST: EarlierAttempt = {
-  ageMs: DAY_MS,
-  hasCrashed: false,
-  obstacle: 'unavailable',
-  status: 503,
+const OUTAGE: EarlierAttempt = { ageMs: DAY_MS, obstacle: 'unavailable', status: 503 };
+const OTHER = { obstacle: undefined, status: 409 };
+const CONTINUED: StartingPoint = {
+  from: 'failed_node',
+  reason: 'unavailable',
+  node: 'Store',
   execution: '7',
 };
-const FAILED = { name: 'Store', startedAt: 1, isInterrupted: false };
-const RECORD: PreviousRun = { ...CURRENT, tasks: [SAVED], failed: FAILED };
+const WITH_READS: StartingPoint = { ...CONTINUED, kept_reads: true };
 
-type Changes = [attempts: Partial<EarlierAttempt>[], record: Partial<PreviousRun>];
-const choose = (...[attempts, record]: Changes) =>
-  chooseStartingPoint(
-    CURRENT,
-    attempts.map((one) => ({ ...LAST, ...one })),
-    { ...RECORD, ...record },
-  );
+type Given = [attempts: Partial<EarlierAttempt>[], more?: Partial<Situation>];
+type Expected = `${RetryFrom} ${StartReason}`;
 
-test.each<[StartReason, ...Changes]>([
-  ['unavailable', [{}], {}],
-  ['unavailable', [{}, { status: 401 }], {}],
-  ['unavailable', [{ status: 401 }, { status: 401 }, {}], {}],
-  ['unavailable', Array(3).fill({ status: 401, login: 'credential' }), {}],
-  ['busy', [{ hasCrashed: true }, { obstacle: 'busy' }], {}],
-  ['quota', [{ obstacle: 'quota', ageMs: 2 * DAY_MS }], {}],
-  ['held', [{ obstacle: 'held' }], { failed: { ...FAILED, isInterrupted: true } }],
-])('an attempt continues at the failed node with the reason %s after %j', (reason, ...changes) => {
-  expect(choose(...changes)).toEqual({
-    from: 'failed_node',
-    reason,
-    node: 'Store',
-    execution: '7',
+function choose(rule: Situation['rule'], ...[attempts, more]: Given): Expected {
+  const earlier = attempts.map((one) => ({ ...OUTAGE, ...one }));
+  const { depth, reason } = chooseDepth({
+    ...{ rule, earlier, previous: earlier.at(-1) as EarlierAttempt },
+    ...{ isAsked: false, onlyQuotes: false, hasOtherContent: false, ...more },
   });
+  return `${depth} ${reason}`;
+}
+
+test.each<[Expected, ...Given]>([
+  ['failed_node unavailable', [{}], {}],
+  ['failed_node unavailable', [{ status: 401 }, { status: 401 }, {}], {}],
+  ['failed_node unavailable', Array(3).fill({ status: 401, login: 'credential' }), {}],
+  ['failed_node busy', [{ cutOffBy: 'crash' }, { obstacle: 'busy' }], {}],
+  ['failed_node quota', [{ obstacle: 'quota', ageMs: 2 * DAY_MS }], {}],
+  ['failed_node held', [{ obstacle: 'held' }], { onlyQuotes: true }],
+  ['failed_node outdated', [{}, { status: 401 }], {}],
+  ['failed_node outdated', [{ ...OTHER, status: 403, start: WITH_READS }], {}],
+  ['trigger asked', [{}], { isAsked: true }],
+  ['trigger replay', [{}], { replay: 'start_over' }],
+])('both rules choose "%s" after %j with %j', (expected, ...given) => {
+  expect([choose('last_write', ...given), choose('failed_node', ...given)]).toEqual([
+    expected,
+    expected,
+  ]);
 });
 
-test.each<[StartReason, ...Changes]>([
-  ['replay', [], {}],
-  ['crash', [{}, { hasCrashed: true }], {}],
-  ['other_error', [{}, { obstacle: undefined }], {}],
+test.each<[StartReason, ...Given]>([
+  ['other_error', [{}, OTHER], {}],
+  ['other_error', [{ ...OTHER, status: 404, start: CONTINUED }], {}],
+  ['other_error', [{ ...OTHER, status: 404, start: { ...WITH_READS, reason: 'outdated' } }], {}],
   ['reported', [{ obstacle: 'reported' }], {}],
-  ['unauthorized', [{ status: 401 }, {}, { status: 401 }], {}],
-  ['unauthorized', Array(2).fill({ status: 400, login: 'parameter' }), {}],
   ['expired', [{ ageMs: DAY_MS + 1 }], {}],
   ['expired', [{ obstacle: 'quota', ageMs: 8 * DAY_MS }], {}],
-  ['no_record', [{ execution: undefined }], {}],
-  ['other_task', [{}], { tasks: [] }],
-  ['other_task', [{}], { tasks: [SAVED, { ...SAVED, key: 'b' }] }],
-  ['other_task', [{}], { tasks: [{ ...SAVED, key: 'b' }] }],
-  ['other_task', [{}], { tasks: [{ ...SAVED, queueId: 'r' }] }],
-  ['other_task', [{}], { tasks: [{ ...SAVED, fingerprint: 'g' }] }],
-  ['other_task', [{}], { tasks: [{ ...SAVED, fence: 4999 }] }],
-  ['other_task', [{}], { tasks: [OWN] }],
-  ['other_version', [{}], { workflow: undefined }],
-  ['other_content', [{}], { content: 'd' }],
-  ['no_failed_node', [{}], { failed: undefined }],
-  ['no_failed_node', [{ obstacle: 'held' }], {}],
-  ['resume_url', [{}], { failed: { ...FAILED, outdatedBy: 'resume_url' } }],
-  ['unsaved_state', [{}], { failed: { ...FAILED, outdatedBy: 'unsaved_state' } }],
-])(
-  'an attempt starts at the trigger with the reason %s after %j with the record %j',
-  (reason, ...changes) => {
-    expect(choose(...changes)).toEqual({ from: 'trigger', reason });
-  },
-);
+  ['other_content', [{}], { hasOtherContent: true }],
+  ['no_failed_node', [{}], { onlyQuotes: true }],
+])('for the reason %s, only Last Write keeps the writes: %j with %j', (reason, ...given) => {
+  expect([choose('last_write', ...given), choose('failed_node', ...given)]).toEqual([
+    `last_write ${reason}`,
+    `trigger ${reason}`,
+  ]);
+});
 
-test('a batch, and an attempt whose record cannot be read, start at the trigger', () => {
-  expect([
-    chooseStartingPoint({ ...CURRENT, tasks: [OWN, SAVED] }, [LAST], RECORD),
-    chooseStartingPoint(CURRENT, [LAST], 'no_record'),
-    chooseStartingPoint(CURRENT, [LAST], 'missing_internal'),
-  ]).toEqual(
-    ['batch', 'no_record', 'missing_internal'].map((reason) => ({ from: 'trigger', reason })),
-  );
+test.each<[StartReason, StartReason, Partial<EarlierAttempt>[]]>([
+  ['crash', 'crash', [{ cutOffBy: 'crash', obstacle: undefined }]],
+  ['timeout', 'other_error', [{ cutOffBy: 'timeout', obstacle: undefined }]],
+  ['outdated', 'unauthorized', [{ status: 401 }, {}, { status: 401 }]],
+  ['outdated', 'unauthorized', Array(2).fill({ status: 400, login: 'parameter' })],
+])('Last Write continues (%s) where Failed Node starts over (%s)', (near, far, attempts) => {
+  expect([choose('last_write', attempts), choose('failed_node', attempts)]).toEqual([
+    `failed_node ${near}`,
+    `trigger ${far}`,
+  ]);
+});
+
+test('a replay that continues overrules the workflow, and goes back as far as the error requires', () => {
+  const replay = { replay: 'continue', isAsked: true } as const;
+  expect([choose('last_write', [{}], replay), choose('last_write', [OTHER], replay)]).toEqual([
+    'failed_node replay',
+    'last_write replay',
+  ]);
+});
+
+test.each<[StartingPoint, string]>([
+  [
+    CONTINUED,
+    'continued at "Store" with the data of execution 7, because a service was unavailable',
+  ],
+  [
+    { ...CONTINUED, is_after: true, reason: 'crash' },
+    'continued after "Store" with the data of execution 7, because the previous attempt crashed',
+  ],
+  [
+    { from: 'trigger', reason: 'replay', may_repeat: 'missing' },
+    'started at the trigger, because the task was replayed. Finished steps may repeat, because the journal of steps is missing',
+  ],
+  [{ from: 'trigger', reason: 'later' as StartReason }, 'started at the trigger, because later'],
+])('the start %j is described', (start, text) => {
+  expect(describeStart(start)).toBe(text);
 });
 
 const errorWith = (more: Partial<RunError>): RunError => ({

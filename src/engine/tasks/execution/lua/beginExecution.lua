@@ -13,7 +13,7 @@ local replies = {}
 for i, key in ipairs(KEY.tasks) do
   local token = ARG.tokens[i]
   local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier',
-    'open_executions')
+    'is_replay', 'steps', 'open_executions')
   if not task.state then
     replies[i] = 1
   elseif task.state == 'running' and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
@@ -22,7 +22,7 @@ for i, key in ipairs(KEY.tasks) do
       'open_executions', with_execution(task, token.fence, ARG.execution))
     redis.call('HDEL', key, 'idle', 'released')
     record_heartbeat(key, ARG.leaseMs)
-    replies[i] = (task.history or task.earlier) and 2 or 1
+    replies[i] = (task.history or task.earlier or task.is_replay or task.steps) and 2 or 1
   else
     -- The execution skips this task, so its eventual success must not mark the task as done.
     mark_not_done(key, task, token.fence)

@@ -1,16 +1,20 @@
--- Records where an attempt starts. An attempt that continues also takes over the cached responses that the restored
--- nodes have used, so that a later pass of a loop does not get one of them again, and the chat turns that they have
+-- Records where an attempt starts. An attempt that continues also takes over the cached responses that its kept
+-- steps have used, so that a later pass of a loop does not get one of them again, and the chat turns that they have
 -- saved. Idempotent.
 --
 -- KEY.cache: the task's response cache (see responseCache/store.ts)
 -- ARG.start: the `StartingPoint` as JSON
--- ARG.previous, ARG.untilMs: the fencing token of the attempt that is continued, and when its failed node started
--- Reply: the cache keys that the restored nodes have asked for; none if the attempt has lost its lease
+-- ARG.previous, ARG.untilMs: the fencing token of the attempt that is continued, and when its kept steps ended
+-- ARG.forgetsResponses, ARG.forgetsSteps: delete the cached responses, or the journal
+-- Reply: the cache keys that the kept steps have asked for; none if the attempt has lost its lease
+-- include base/redis/endTask
 -- include base/redis/fields
-local task = read_fields(KEY.task, 'state', 'fence', 'answers', 'turns')
+local task = read_fields(KEY.task, 'state', 'fence', 'answers', 'steps', 'turns')
 local names = {}
 if task.state ~= 'running' or task.fence ~= ARG.fence then return names end
-redis.call('HSET', KEY.task, 'start', ARG.start)
+if ARG.start then redis.call('HSET', KEY.task, 'start', ARG.start) end
+if ARG.forgetsResponses then delete_responses(KEY.task, task) end
+if ARG.forgetsSteps then delete_steps(KEY.task, task) end
 if not ARG.previous then return names end
 
 -- A stamp begins with a fencing token and a time. Returns this attempt's stamp if it takes the entry over.

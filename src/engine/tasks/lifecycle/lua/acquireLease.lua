@@ -32,7 +32,7 @@
 --
 -- | reply | meaning |
 -- |---|---|
--- | acquired fence crashes attempt_info first_seen waited | run the task, unbatched if `waited` is 1; `crashes` is 0 unless the previous lease has just expired |
+-- | acquired fence crashes attempt_info first_seen alone | run the task, unbatched if `alone` is 1, because it has waited or has a journal; `crashes` is 0 unless the previous lease has just expired |
 -- | lease_held ms running (0 or 1) | another delivery of the task holds the lease, and this one must not be dropped |
 -- | superseded ms state | a newer message of the task is due in `ms`; requeue this one until then, in case RabbitMQ lost the newer one |
 -- | waiting_for_key ms due_at lane | a different task with this key goes first; the last two say where it was set aside, if it was |
@@ -76,8 +76,8 @@ local function read_task(key)
     'ended', 'canceled_at', 'canceled_by', 'resendable',
     -- The earlier and the next tasks with this key
     'past', 'copied', 'not_done', 'open_executions', 'stopped_fence', 'ahead', 'ahead_sent', 'ahead_until', 'call',
-    -- The response cache and the conversation
-    'answers', 'conversation', 'withdrawn')
+    -- The response cache, the journal and the conversation
+    'answers', 'steps', 'conversation', 'withdrawn')
   task.crashes = tonumber(task.crashes) or 0
   return task
 end

@@ -11,7 +11,7 @@ for k, change in ipairs(ARG.changes) do
   elseif change.action == 'add' or redis.call('ZSCORE', KEY.held, change.member) then
     redis.call('ZADD', KEY.held, 'NX', int(now_ms), change.member)
     redis.call('SET', keys.marker, change.owner, 'PX', int(change.ttlMs))
-    local kept = {KEY.held, KEY.cancellations, KEY.expiries, keys.record, keys.place, keys.responses}
+    local kept = {KEY.held, KEY.cancellations, KEY.expiries, keys.record, keys.place, keys.responses, keys.steps}
     for _, key in ipairs(kept) do extend_ttl(key, change.ttlMs) end
   end
 end

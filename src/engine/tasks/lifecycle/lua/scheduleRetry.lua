@@ -14,7 +14,7 @@
 -- include base/redis/fingerprint
 -- include engine/tasks/records/history
 -- include engine/tasks/lifecycle/messageName
-local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'answers', 'outcome_data')
+local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'answers', 'steps', 'outcome_data')
 if task.state == ARG.to and task.retry_id == ARG.retryId then return 'retry_scheduled' end
 -- An execution that waits in memory can finish before this script moves its task to `waiting`. In that case return
 -- early, because `end_run` would discard the outcome that the execution has just reported.
@@ -63,4 +63,5 @@ elseif ARG.envelope ~= '' then
   redis.call('HDEL', KEY.task, 'stop')
 end
 extend_ttl(KEY.task, ARG.ttlMs + ARG.delayMs)
+if task.steps then extend_ttl(task.steps, ARG.ttlMs + ARG.delayMs) end
 return 'retry_scheduled'

@@ -1,5 +1,5 @@
--- `evict_rejected(cache, node, may_be_rejection)` runs when an attempt ends with a retry. If the previous attempt failed
--- in the same node, that node may be rejecting a cached response, for example one that is not valid JSON. The responses
+-- `evict_rejected(cache, node, may_be_rejection)` runs when an attempt fails and the cache is kept. If the previous attempt
+-- failed in the same node, that node may be rejecting a cached response, for example one that is not valid JSON. The responses
 -- that this attempt reused are then evicted, or every further attempt would fail on them too.
 --
 -- cache: the key of the task's response cache (see responseCache/store.ts), or nil if it has none

@@ -190,7 +190,7 @@ end
 
 -- The fields that a replayed task inherits from its dead-lettered record. The groups of its earlier runs may still be
 -- open, and Cancel finds them only through `child_groups`.
-local KEPT = {'conversation', 'answers', 'turns', 'child_groups', 'swarm', 'swarm_root_cost', 'assumed_cost', unpack(USAGE_FIELDS)}
+local KEPT = {'conversation', 'answers', 'steps', 'turns', 'child_groups', 'swarm', 'swarm_root_cost', 'assumed_cost', unpack(USAGE_FIELDS)}
 
 -- Sets a tombstone for each of the task's retry and timeout messages. The first entry of `ids` is the sender's own
 -- message, and is skipped.

@@ -16,11 +16,24 @@ local function message_names_of(task) return task.ids or name_of(task.id or '', 
 
 local function acquired(task, fence, crashes)
   local attempt, snoozes, age, snoozing = attempt_info(task)
-  return {'acquired', fence, crashes, attempt, snoozes, age, snoozing, task.first_seen or now, task.waited or ''}
+  return {'acquired', fence, crashes, attempt, snoozes, age, snoozing, task.first_seen or now, task.waited or task.steps and '1' or ''}
 end
 
 local function outcome_pending(task, fence)
   return {'outcome_pending', fence, task.outcome, task.outcome_data or '', attempt_info(task)}
+end
+
+-- Gives a replayed task the journal and the cached responses of its dead letter, which can outlast the task's record.
+-- Returns whether there is such a journal.
+local function inherit_journal(key, dead_id)
+  local queue, name = string.match(key, '^(.-}):task:(.*)$')
+  local steps, answers = queue .. ':steps:' .. name, queue .. ':answers:' .. name
+  redis.call('HSET', key, 'is_replay', 1)
+  -- During a Cluster slot migration these keys may be on another node.
+  if redis.pcall('HGET', steps, 'dead_id') ~= dead_id then return false end
+  redis.call('HSET', key, 'steps', steps)
+  if redis.pcall('EXISTS', answers) == 1 then redis.call('HSET', key, 'answers', answers) end
+  return true
 end
 
 -- Fast path that creates the record of a new task. Most tasks are new, and this takes half the time of the general path
@@ -33,6 +46,7 @@ local function begin(key, delivery, fence, longer_ttl)
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
   if ARG.isQueued then redis.call('HSET', key, 'idle', '1') end
   if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines) end
+  local has_journal = delivery.replays ~= '' and inherit_journal(key, delivery.replays)
   redis.call('PEXPIRE', key, longer_ttl or ttl)
   if delivery.is_wait_limit then
     -- Redis lost the task while it was at a Wait node. The execution may have succeeded, so dead-letter the task and
@@ -41,6 +55,7 @@ local function begin(key, delivery, fence, longer_ttl)
     return {'wait_timed_out', fence, '1', '0', '0', '0'}
   end
   if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', fence) end
+  if has_journal then return {'acquired', fence, '0', '1', '0', '0', '0', now, '1'} end
   return fence == first_fence and fence or {'acquired', fence, '0', '1', '0', '0', '0', now}
 end
 

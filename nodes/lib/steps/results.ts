@@ -1,0 +1,92 @@
+import { type INode, type INodeExecutionData, jsonStringify } from 'n8n-workflow';
+
+import { type DeliveryItem, type Fields, fieldsIn, sha256 } from '../../../src/internal';
+import { DIAGNOSIS } from '../executions/runError';
+import { nodeError } from '../forms/errors';
+import type { Carried } from './carried';
+
+/* Converts what a step has returned or thrown to the text that the journal stores, and back. */
+
+export interface StepResult {
+  readonly output?: unknown;
+  /** Set instead of `output` if the step has thrown. */
+  readonly error?: Fields | undefined;
+  readonly carried?: Carried | undefined;
+}
+
+export type Swarm = DeliveryItem['swarm'];
+
+/** Stands for the delivery token, which belongs to one attempt. */
+const TOKEN = '\u0001delivery\u0001';
+const TOKEN_IN_JSON = JSON.stringify(TOKEN).slice(1, -1);
+
+/** @throws TypeError if the result has a value that JSON cannot represent */
+export function encodeResult(result: StepResult, delivery: string): string {
+  return toJson(result).replaceAll(delivery, TOKEN_IN_JSON);
+}
+
+function toJson(value: unknown): string {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return jsonStringify(value, { replaceCircularRefs: true });
+  }
+}
+
+/** Gives the result the token and the other `swarm` fields of the current attempt. */
+export function decodeResult(text: string, swarm: Swarm): StepResult {
+  if (!text.includes(TOKEN_IN_JSON)) return JSON.parse(text) as StepResult;
+  const renew = (_name: string, value: unknown) =>
+    isSwarm(value, swarm) ? { ...fieldsIn(value), ...swarm } : value;
+  return JSON.parse(text.replaceAll(TOKEN_IN_JSON, swarm.delivery), renew) as StepResult;
+}
+
+const isSwarm = (value: unknown, { delivery }: Swarm): boolean =>
+  fieldsIn(value).delivery === delivery && 'last_attempt' in fieldsIn(value);
+
+/** Hashes a value without what differs between attempts. */
+export function digestOf(value: unknown, swarm: Swarm): string {
+  let text = toJson(value) ?? '';
+  if (text.includes(swarm.delivery)) {
+    const masked = JSON.stringify(JSON.parse(text), (_name, each: unknown) =>
+      isSwarm(each, swarm) ? TOKEN : each,
+    );
+    text = masked.replaceAll(swarm.delivery, '');
+  }
+  return sha256(text).slice(0, 20);
+}
+
+/** Returns an item's data. A file that is fetched again gets another ID. */
+export const contentOf = ({ json, binary = {} }: INodeExecutionData): unknown => [
+  json,
+  Object.entries(binary).map(([name, { id: _id, ...file }]) => [name, file]),
+];
+
+/**
+ * Returns the items of a node, or of a call of a sub-workflow, by output. Returns undefined if `output` is something
+ * else, such as a tool's response.
+ */
+export function itemListsIn(output: unknown): INodeExecutionData[][] | undefined {
+  const { executionId, data } = fieldsIn(output);
+  const lists = executionId === undefined ? output : data;
+  const areLists =
+    Array.isArray(lists) && lists.every((items) => items === null || Array.isArray(items));
+  return areLists
+    ? (lists as (INodeExecutionData[] | null)[]).map((items) => items ?? [])
+    : undefined;
+}
+
+export const filesIn = (items: readonly INodeExecutionData[]): string[] => [
+  ...new Set(
+    items.flatMap((item) => Object.values(item?.binary ?? {}).flatMap(({ id }) => id ?? [])),
+  ),
+];
+
+/** Copies the fields that later nodes can see. An error's `node` and request are left out, because they hold secrets. */
+export function storedError(error: unknown): Fields {
+  const { name, message, description, httpCode, [DIAGNOSIS]: diagnosis } = fieldsIn(error);
+  return { name, message: message ?? String(error), description, httpCode, [DIAGNOSIS]: diagnosis };
+}
+
+export const thrownError = (node: INode, stored: Fields): Error =>
+  Object.assign(nodeError(node, { message: String(stored.message) }), stored);
