@@ -21,7 +21,7 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   redisPassword: 'Password of the Redis user. Leave it empty if Redis requires none.',
   redisPort: 'TCP port of the server.',
   redisType: 'How Redis or Valkey is deployed.',
-  retryFrom: 'See the [exceptions](../behaviour/retries.md#where-a-retry-starts).',
+  retryFrom: 'See the [exceptions](../behaviour/steps.md).',
   reuseAnswers: 'See [Response cache](../behaviour/response-cache.md).',
   runErrorWorkflow:
     'See [its item and the exceptions](../behaviour/dead-letters.md#the-error-workflow).',

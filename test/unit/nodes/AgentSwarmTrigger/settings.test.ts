@@ -80,8 +80,8 @@ test("the form's defaults match the engine's, even when options are added at the
 test('no two options have the same name, because they are read by name alone', () => {
   const names = flattenFields(propertiesOf(consumerOptions))
     .filter(({ type }) => type !== 'fixedCollection')
-    // A field with a new default has a twin for the older versions.
-    .filter(({ displayOptions }) => !displayOptions?.show?.['@version']?.includes(3))
+    // A field with a new default has twins for the older versions, which list their versions.
+    .filter(({ displayOptions }) => typeof displayOptions?.show?.['@version']?.[0] !== 'number')
     .map(({ name }) => name);
   expect(new Set(names).size).toBe(names.length);
 });
