@@ -11,6 +11,7 @@ import { parseJson } from '../base/messages/body';
 import { messageOf, ValidationError } from '../base/core/errors';
 import type { Delivery } from '../base/domain/message';
 import { deadQueueOf } from '../base/domain/names';
+import type { ReplayStart } from '../base/failures/startingPoint';
 import type { JsonObject } from '../base/core/json';
 import { escapeControls, shorten } from '../base/core/text';
 import { formatUsage, priceListWarning } from '../llm/costReports/format';
@@ -70,6 +71,8 @@ interface Flags extends ActionFlags, TextFilters {
   readonly yes?: boolean;
   readonly edit?: JsonObject;
   readonly withoutDeadline?: boolean;
+  readonly continue?: boolean;
+  readonly startOver?: boolean;
   readonly rate?: number;
 }
 
@@ -116,8 +119,15 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
 
   withSelection(command.command('replay'))
     .description(
-      'Resend dead letters with a fresh set of attempts. Without --edit, skips tasks that are known to have succeeded since.',
+      'Resend dead letters with a fresh set of attempts. Without --edit, skips tasks that are known to have succeeded since. By default, a task continues if it ran with Retry From at Last Write and the workflow did not end it itself. Any other task starts over.',
     )
+    .addOption(
+      new Option(
+        '--continue',
+        'repeat no finished write; a task whose steps are not stored stays dead-lettered',
+      ).conflicts('startOver'),
+    )
+    .option('--start-over', 'run every node again, including finished writes')
     .option('--to <queue>', 'send to this queue instead of the original one')
     .option('--yes', 'confirm --to')
     .option('--edit <json>', 'JSON Merge Patch for each task, such as {"ref":"..."}', parseEdit)
@@ -133,7 +143,8 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
         );
       }
       const target = { source: await findSource(queue, flags, terminal), logAs: { queue } };
-      const options = { ...selectionOf(flags), to, edit, withoutDeadline, perSecond };
+      const start = startOf(flags);
+      const options = { ...selectionOf(flags), to, edit, withoutDeadline, start, perSecond };
       // Replay needs Redis. Report a missing URL as the error, not as a warning about the audit log.
       redisSettings(flags, terminal.env);
       const control = { signal: stopSignal() };
@@ -271,6 +282,11 @@ function filterOf(flags: Flags): DeadLetterFilter {
   const times = { olderThanMs: flags.olderThan, newerThanMs: flags.newerThan };
   const [ids, reasons] = [flags.id, flags.reason].map((all) => all && [...all]);
   return { ids, reasons, cause, intent, tenant, key, error, ...times };
+}
+
+function startOf(flags: Flags): ReplayStart | undefined {
+  if (flags.continue) return 'continue';
+  return flags.startOver ? 'start_over' : undefined;
 }
 
 /** @throws ValidationError unless exactly one of a filter and `--all` is given */

@@ -7,7 +7,15 @@ import {
   outlastTimestamps,
 } from '../operations/actions/cancel';
 import type { Operator } from '../operations/actions/operator';
+import {
+  AFTER_INTERRUPTION,
+  countKept,
+  type KeptSteps,
+  nameOfNode,
+  readKeptSteps,
+} from '../operations/monitoring/keptSteps';
 import { ValidationError } from '../base/core/errors';
+import { counted } from '../base/core/format';
 import { formatUsage, priceListWarning } from '../llm/costReports/format';
 import { describeStep } from '../base/domain/failedSteps';
 import { formatOmission } from '../base/domain/result';
@@ -45,6 +53,9 @@ export type FoundTask = Omit<TaskReport, 'state'> & { readonly state: ShownState
     RegisteredQueue,
     'queueId' | 'lanes' | 'report'
   >;
+
+/** The kept steps are read only for the text output. */
+type ShownTask = FoundTask & { readonly keptSteps?: KeptSteps | undefined };
 
 interface Flags extends ActionFlags {
   readonly queue?: string;
@@ -131,7 +142,7 @@ async function findTasks(
   name: string,
   flags: Flags,
   canceled: CanceledByName | undefined,
-): Promise<FoundTask[]> {
+): Promise<ShownTask[]> {
   const queues = await findQueues(redis, flags);
   const queueIds = queues.map(({ queueId }) => queueId);
   const found = canceled?.task
@@ -142,7 +153,9 @@ async function findTasks(
       .filter((task) => task.queueId === queueId)
       .map(async (task) => {
         const view = await viewTask(redis, await locate(redis, task), { namesWaits: !flags.json });
-        return { ...shown, ...view.report, ...(!flags.json && { state: shownState(view) }) };
+        if (flags.json) return { ...shown, ...view.report };
+        const keptSteps = await readKeptSteps(redis, view);
+        return { ...shown, ...view.report, state: shownState(view), keptSteps };
       }),
   );
   return await Promise.all(reports);
@@ -187,7 +200,7 @@ async function queueToCancelIn(
 }
 
 /** Formats a task's state and history. Each event gets one line, with the time elapsed since the previous event. */
-function formatTask(task: FoundTask): string {
+function formatTask(task: ShownTask): string {
   const { key, queue, vhost, state, history, usage, result, progress } = task;
   const counts = `failed ${task.failed_attempts}, snoozed ${task.snoozes}, crashed ${task.crashes}`;
   let before: number | undefined;
@@ -205,6 +218,7 @@ function formatTask(task: FoundTask): string {
     ...(task.conversation ? [`  ${formatConversation(task.conversation)}`] : []),
     ...events,
     ...nextStep(task),
+    ...(task.keptSteps ? formatKeptSteps(task.keptSteps) : []),
     ...(task.failed_steps ?? []).map((step) => `  ${describeStep(step)}: ${step.message}`),
     ...(progress ? [`  progress: ${formatProgress(progress)}`] : []),
     ...(usage ? [`  ${formatUsage(usage)}`] : []),
@@ -216,6 +230,24 @@ function formatTask(task: FoundTask): string {
       : []),
   ];
   return formatLines(lines);
+}
+
+function formatKeptSteps({ nodes, omitted, outlook, warning }: KeptSteps): string[] {
+  const list = (when: 'always' | 'later') =>
+    nodes
+      .map((node) => [nameOfNode(node), countKept(node)[when]])
+      .flatMap(([name, count]) => (count ? `${name} (${count})` : []))
+      .join(', ');
+  const [always, later] = [list('always'), list('later')];
+  const parts = [
+    always,
+    later && `only ${AFTER_INTERRUPTION}: ${later}`,
+    omitted > 0 && `and ${counted(omitted, 'more node')}`,
+  ];
+  return [
+    `  kept steps: ${parts.filter(Boolean).join('; ') || 'none'}`,
+    `  ${warning ? `${warning} ${outlook}` : outlook}`,
+  ];
 }
 
 function formatEvent(event: HistoryEvent): string {
