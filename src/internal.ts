@@ -25,7 +25,7 @@ export { Sweeper } from './base/core/sweeper';
 export { shorten, truncate } from './base/core/text';
 export { currentTime, DAY_MS, HOUR_MS, MINUTE_MS } from './base/core/time';
 export { sleep, withTimeout } from './base/core/timers';
-export { readSettings } from './base/core/validation';
+export { readSettings, spellingsOf } from './base/core/validation';
 export { readTime } from './base/core/values/dates';
 export {
   asNumber,

@@ -106,3 +106,10 @@ describe.each([
     expect(labelsIn(NEWEST_VERSION)).toEqual(expect.arrayContaining(labelsIn(3)));
   });
 });
+
+test('an AI agent cannot choose where a replay starts, unless the user lets it', () => {
+  const fields = flattenFields(fieldsIn(NEWEST_VERSION, descriptionOf('agentSwarm').properties));
+  // An agent can fill in only a field whose value is a `$fromAI` expression.
+  const starts = fields.filter(({ displayName }) => displayName === 'Start');
+  expect(starts.map((field) => field.default)).toEqual(['auto']);
+});

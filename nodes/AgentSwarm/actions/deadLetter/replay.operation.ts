@@ -1,7 +1,11 @@
 import {
   describeSuperseded,
+  invalidValue,
+  isBlank,
+  REPLAY_STARTS,
   replayDeadLetters,
   type ReplayOptions,
+  spellingsOf,
 } from '../../../../src/internal';
 import { readCalls } from '../../../lib/executions/calls';
 import { field } from '../../../lib/forms/fields';
@@ -13,6 +17,21 @@ import { reportStop } from '../../stop';
 import { unlessEmpty } from '../task/fields';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
+
+const spellStart = spellingsOf(['auto', 'automatic', ...REPLAY_STARTS]);
+
+/**
+ * Returns undefined for Automatic. An expression may also return a label, such as "Start Over".
+ *
+ * @throws ValidationError for any other value, because falling back to Automatic could repeat writes
+ */
+function readStart(given = ''): ReplayOptions['start'] {
+  const name = spellStart(given) ?? given;
+  const start = REPLAY_STARTS.find((each) => each === name);
+  if (start !== undefined || isBlank(name) || ['auto', 'automatic'].includes(name)) return start;
+  const hint = 'Use Automatic, Continue or Start Over.';
+  throw invalidValue('Start', 'is not one of its choices', given, hint);
+}
 
 export const replayOperation = deadQueueOperation({
   name: 'Replay',
@@ -50,6 +69,20 @@ export const replayOperation = deadQueueOperation({
         placeholder: 'e.g. documents.slow',
       },
     ),
+    start: field.choice('Start', 'Which finished steps of the tasks run again', {
+      choices: {
+        auto: [
+          'Automatic',
+          'Continue a task that ran with Retry From at Last Write, unless the workflow ended it itself. Start any other task over.',
+        ],
+        continue: [
+          'Continue',
+          'Repeat no finished write. A task whose steps are not stored stays dead-lettered.',
+        ],
+        start_over: ['Start Over', 'Run every node again, including finished writes'],
+      },
+      default: 'auto',
+    }),
     withoutDeadline: field.flag(
       'Remove Deadline',
       'Whether to remove the deadlines of the tasks. A task whose deadline has passed fails immediately.',
@@ -66,6 +99,7 @@ export const replayOperation = deadQueueOperation({
       to: destinationQueue,
       edit: unlessEmpty(edit) as ReplayOptions['edit'],
       withoutDeadline,
+      start: readStart(item.options.start),
       perSecond,
       limit: maxDeadLetters,
       dryRun: item.options.dryRun,
