@@ -1,3 +1,5 @@
+import { START_OVER } from '../../base/failures/startingPoint';
+
 /** Returns advice for the user on how to fix a task's error. */
 export function adviceFor(error: string, otherwise = 'Fix the cause, then retry.'): string {
   // This comes first, because n8n blames the credential for every HTTP 403, also for that of a rate limit.
@@ -15,6 +17,7 @@ export const isSwarmCapReached = (error: string | null | undefined): boolean =>
 /**
  * Returns advice for one or more dead letters.
  *
+ * @param error their error or their cause, which ends with the reason
  * @param tooLate how many of them are known to be subtasks whose parent no longer waits
  */
 export function replayAdvice(
@@ -24,6 +27,8 @@ export function replayAdvice(
 ): string {
   if (isSwarmCapReached(error))
     return 'Raise Max Cost per Swarm, then start the swarm again. A replayed subtask keeps the old limit.';
+  if (tooLate === 0 && error?.endsWith('(cannot_continue)'))
+    return `If the finished writes may run again, ${START_OVER}.`;
   if (tooLate === 0) return `Fix the cause, then replay ${count === 1 ? 'it' : 'them'}.`;
   return tooLate < count
     ? 'Fix the cause, then replay them. Some are subtasks whose parent no longer waits, and will not get the result.'

@@ -14,10 +14,12 @@ import { queueIdOfQueue } from '../../../src/engine/queues/queues';
 import { withPublisher } from '../../../src/base/rabbitmq/publisher';
 import { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
 import { type RedisClient, withRedisOf } from '../../../src/base/redis/client';
+import { readTask } from '../../../src/base/redis/taskRecord';
 import { countTasks } from '../../../src/engine/tasks/lists/listTasks';
 import { cancelTask } from '../../../src';
 import { followExecution } from '../../../src/engine/tasks/execution/runningExecution';
 import { fanOutFrom, hostOf, liveToken, report } from './groups';
+import { failAfterSteps, openJournal } from './journals';
 import { until } from '../time/until';
 import { type RunningConsumer, startConsumer, type World } from './world';
 
@@ -200,6 +202,10 @@ export async function startScene(
         result: { summary: `Five sources agree on the main findings.${text}`, confidence: 0.82 },
       });
     }
+    if (end?.kind === 'failed' && queue !== 'market-research') {
+      const gap = item.task_id === 'doc-8805' ? 'full' : undefined;
+      await failAfterSteps(openJournal(servers, liveToken(item), { gap }), text);
+    }
     if (end) await followed.ended(end);
     else unfinished.push(() => followed.ended({ kind: 'succeeded' }));
     return end;
@@ -281,6 +287,10 @@ export async function startScene(
   await waitFor('support-replies', { retrying: 9 });
   await withRedis(writeHour);
 
+  const queueId = await idOf('documents');
+  const { deadLetterId } = await withRedis((redis) =>
+    readTask(redis, { queueId, key: 'doc-8820' }, 'deadLetterId'),
+  );
   const lists = ['queued', 'running', 'retrying', 'waiting', 'done', 'canceled'].map(
     (state) => [`tasks-${state}`, `tasks?state=${state}`] as const,
   );
@@ -293,6 +303,7 @@ export async function startScene(
       task: `task?key=${groups[0]}.1`,
       'task-retrying': 'task?key=ticket-20411',
       'task-dead': 'task?key=doc-8820',
+      'task-journal-full': 'task?key=doc-8805',
       'task-too-late': `task?key=${ended}.2`,
       'not-found': 'task?key=lead-1',
       'cancel-all': 'cancel-all?queue=documents',
@@ -301,6 +312,7 @@ export async function startScene(
       'dead-letter-queues': 'dead-letters',
       'dead-letters': 'dead-letters?queue=documents',
       replay: 'act?queue=documents&kind=replay',
+      'replay-one': `act?queue=documents&kind=replay&key=doc-8820&id=${deadLetterId}`,
       'replay-too-late': 'act?queue=market-research&kind=replay',
       'rate-limits': 'rate-limits',
       'remove-limits': `remove-limits?rate_limit=${RATE_LIMITS[0]}`,

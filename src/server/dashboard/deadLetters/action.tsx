@@ -2,8 +2,11 @@ import type { FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../base/core/format';
 import { shortId } from '../../../base/domain/taskTitle';
+import type { ReplayStart } from '../../../base/failures/startingPoint';
 import { describeLeftAlone, type LeftAlone } from '../../../engine/deadLetters/sources';
 import { describeSuperseded } from '../../../engine/deadLetters/superseded';
+import type { DeadLetterSteps } from '../../../operations/monitoring/keptSteps';
+import { KeptStepsCard } from '../tasks/keptSteps';
 import { Note } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { ActionButton, Hidden, LinkButton } from '../ui/controls';
@@ -12,6 +15,7 @@ import { useView } from '../ui/view';
 import type { ActionKind, BulkAction } from './bulkActions';
 import type { ReplayState } from './replayStates';
 import type { Selection } from './selection';
+import { StartChoice } from './start';
 
 export const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', discard: 'Discard' };
 
@@ -26,7 +30,13 @@ interface ConfirmProps extends LeftAlone {
   readonly tooLate: number;
   /** How many of them a newer update has superseded. */
   readonly superseded: number;
+  /** How many of them have the reason `cannot_continue`. */
+  readonly blocked: number;
   readonly checked: number;
+  /** The preselected start. Undefined for Automatic. */
+  readonly start: ReplayStart | undefined;
+  /** The stored steps of the task, if a replay is for only one. */
+  readonly steps: DeadLetterSteps | undefined;
   /** See `CauseCount.example`. */
   readonly example: string | undefined;
 }
@@ -36,7 +46,7 @@ const tooLateText = (count: number): string =>
 
 /** The confirmation form for a replay or discard, which shows how many tasks are affected. */
 export const ConfirmAction: FC<ConfirmProps> = (props) => {
-  const { kind, selection, count, tooLate, superseded, checked } = props;
+  const { kind, selection, count, tooLate, superseded, blocked, checked, start, steps } = props;
   const { queue, key, cause, text, tenant, swarm } = selection;
   const filters = Object.entries({
     Task: key,
@@ -56,7 +66,7 @@ export const ConfirmAction: FC<ConfirmProps> = (props) => {
           {selection.sources && ' and the queues that share its dead-letter queue'}
         </b>{' '}
         {kind === 'replay'
-          ? 'will start again with the first attempt. Tasks that have succeeded since are skipped.'
+          ? 'will get a fresh set of attempts. Tasks that have succeeded since are skipped.'
           : 'will be deleted permanently, and will never run again.'}
       </p>
       {filters.map(
@@ -86,6 +96,18 @@ export const ConfirmAction: FC<ConfirmProps> = (props) => {
       )}
       {kind === 'replay' ? (
         <>
+          {blocked > 0 && (
+            <p>
+              <b class="ink bad">
+                {counted(blocked, 'task')}
+                {checked < count && ` among the first ${figure(checked)}`} could not continue
+                without repeating a finished write.
+              </b>{' '}
+              Choose Start over if the writes may run again.
+            </p>
+          )}
+          {steps && <KeptStepsCard {...steps} />}
+          <StartChoice start={start} isSingle={count === 1} steps={steps} />
           <Note>
             If an execution was retried manually in n8n and succeeded, discard its dead letter
             instead. A replay can run that task a second time.
@@ -133,7 +155,7 @@ interface ProgressProps {
 }
 
 export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
-  const { kind, selection, progress, count, followed, end, problem } = action;
+  const { kind, selection, progress, count, start, followed, end, problem } = action;
   const { queue, key, swarm } = selection;
   const changed = (kind === 'replay' ? progress.replayed : progress.discarded) ?? 0;
   const left = action.matched - changed - (progress.done ?? 0);
@@ -164,7 +186,7 @@ export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
           </ActionButton>
         )}
         {end !== undefined && left > 0 && useView().mayAct && (
-          <LinkButton look="primary" href={link('act', { ...selection, kind })}>
+          <LinkButton look="primary" href={link('act', { ...selection, kind, start })}>
             {VERBS[kind]} the others…
           </LinkButton>
         )}

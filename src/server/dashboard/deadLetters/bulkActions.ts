@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { formatError } from '../../../base/core/errors';
 import { setNewest } from '../../../base/core/maps';
+import type { ReplayStart } from '../../../base/failures/startingPoint';
 import { browse, type DeadLetterFilter } from '../../../engine/deadLetters/browse';
 import type { DeadLetterQueue, DeadLetterSummary } from '../../../engine/deadLetters/deadLetter';
 import { STOP_WARNINGS } from '../../../engine/tasks/cancel/stopRequests';
@@ -21,6 +22,8 @@ export interface BulkAction {
   readonly kind: ActionKind;
   readonly selection: Selection;
   readonly count: number;
+  /** Where the replayed tasks start, unless that is left to the default. */
+  readonly start: ReplayStart | undefined;
   /** How many dead letters matched the selection when the action started. */
   readonly matched: number;
   /** The first `MAX_FOLLOWED` dead letters that were replayed, used to show the state of their tasks. */
@@ -45,6 +48,7 @@ interface ActionOptions {
   readonly limit: number;
   /** Maximum replay rate, in tasks per second. */
   readonly rate?: number | undefined;
+  readonly start?: ReplayStart | undefined;
 }
 
 const MAX_FOLLOWED = 1000;
@@ -77,7 +81,7 @@ export class BulkActions {
     kind: ActionKind,
     source: DeadLetterQueue,
     selection: Selection,
-    { operator, filter, limit, rate }: ActionOptions,
+    { operator, filter, limit, rate, start }: ActionOptions,
   ): Promise<BulkAction> {
     const { matched } = await browse(source, { filter, limit: 0 });
     const count = Math.min(matched, limit);
@@ -89,6 +93,7 @@ export class BulkActions {
       kind,
       selection,
       count,
+      start,
       matched,
       followed: [],
       startedAt: Number(seconds) * 1000 + Number(micros) / 1000,
@@ -97,7 +102,7 @@ export class BulkActions {
     };
     const { queue, swarm, key } = selection;
     const by = operator.name;
-    this.print({ act: kind, by, ...selection, count });
+    this.print({ act: kind, by, ...selection, count, start });
     setNewest(this.actions, action.id, action, MAX_ACTIONS);
     const control = {
       signal: action.stop.signal,
@@ -110,7 +115,7 @@ export class BulkActions {
     const target = { source, logAs: { queue, swarm, key } };
     const running =
       kind === 'replay'
-        ? replayDeadLetters(operator, target, { filter, limit, perSecond: rate }, control)
+        ? replayDeadLetters(operator, target, { filter, limit, perSecond: rate, start }, control)
         : discardDeadLetters(operator, target, { filter, limit }, () => undefined, control);
     running.then(
       (result) => {

@@ -146,7 +146,7 @@ export const DeadLetterList: FC<ListProps> = (props) => {
           <Causes {...props} />
           <Rows {...props} />
           <Note>
-            The oldest dead letters come first. A replay starts a task again with its first attempt.
+            The oldest dead letters come first. A replay gives a task a fresh set of attempts.
           </Note>
         </>
       )}

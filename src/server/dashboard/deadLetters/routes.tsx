@@ -24,6 +24,7 @@ import type { BulkActions } from './bulkActions';
 import { DeadLetterList, DeadLetterQueues } from './list';
 import { statesAfter } from './replayStates';
 import { resolveFilter, type Selection, selectionOf, sourceOf } from './selection';
+import { readStepsOf, startOf } from './start';
 import { readTooLate, subtasksAmong } from './tooLate';
 
 /** Refresh interval of the progress screen while a replay or discard is running, in ms. */
@@ -109,13 +110,17 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     const { size: tooLate } = await readTooLate(dashboard.withRedis, subtasksAmong(deadLetters));
     const checked = deadLetters.length;
     const superseded = await countSuperseded(dashboard, deadLetters);
+    const [first] = deadLetters;
+    const steps = first && count === 1 ? await readStepsOf(dashboard, first) : undefined;
     return await dashboard.render(context, {
       title: `${VERBS[kind]} dead letters?`,
       section,
       crumbs: crumbsOf(selection),
       content: (
         <ConfirmAction
-          {...{ kind, selection, count, tooLate, superseded, checked, left_alone }}
+          {...{ kind, selection, count, tooLate, superseded, checked, left_alone, steps }}
+          start={startOf(query)}
+          blocked={deadLetters.filter(({ reason }) => reason === 'cannot_continue').length}
           example={groups.causes[0]?.example}
         />
       ),
@@ -135,6 +140,7 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
       filter: await resolveFilter(dashboard, selection),
       limit,
       rate,
+      start: startOf(form),
     });
     return context.redirect(link('progress', { act: id }), 303);
   });

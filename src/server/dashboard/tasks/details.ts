@@ -17,11 +17,13 @@ import {
 } from '../../../engine/tasks/lookup/attempts';
 import { type TaskReport, viewTask } from '../../../engine/tasks/lookup/getTask';
 import { locate } from '../../../engine/tasks/lookup/locate';
+import { type KeptSteps, readKeptSteps } from '../../../operations/monitoring/keptSteps';
 import { sourceResultOf } from '../../../operations/monitoring/snapshot';
 import { childName } from '../../../operations/swarmTree/names';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
+import { readStepsOf } from '../deadLetters/start';
 import { readTooLate, subtasksAmong } from '../deadLetters/tooLate';
 import type { FormFields } from '../forms';
 import { readTaskSwarm, type TaskSwarm } from '../swarms/card';
@@ -43,6 +45,7 @@ export interface TaskDetails extends TaskAttempts {
   readonly input?: Awaited<ReturnType<typeof readTaskInput>>;
   /** When the task record expires, as Unix time in ms. */
   readonly keptUntil?: number | undefined;
+  readonly keptSteps?: KeptSteps | undefined;
   readonly deadLetter?: DeadLetter | undefined;
   /** The dead letter is that of a subtask whose parent no longer waits. */
   readonly isTooLate?: boolean;
@@ -82,7 +85,8 @@ export async function readTaskDetails(
   const [deadLetter] = found.value.deadLetters;
   if (!deadLetter) return details;
   const tooLate = await readTooLate(dashboard.withRedis, subtasksAmong([deadLetter]));
-  return { ...withDeadLetter(details, deadLetter), isTooLate: tooLate.size > 0 };
+  const keptSteps = await readStepsOf(dashboard, deadLetter);
+  return { ...withDeadLetter(details, deadLetter), keptSteps, isTooLate: tooLate.size > 0 };
 }
 
 async function readStored(
@@ -93,18 +97,19 @@ async function readStored(
 ): Promise<TaskDetails> {
   const { queueId } = queue;
   const { task, record, report } = await viewTask(redis, await locate(redis, query));
-  const [pause, workflows, ttl, input] = await Promise.all([
+  const [pause, workflows, ttl, input, keptSteps] = await Promise.all([
     readPause(redis, queueId),
     readWorkflows(redis, queueId),
     redis.ask((client) => client.pttl(redis.keys.task(task.queueId, task.key))),
     mayReadInput && record.state ? readTaskInput(redis, task) : undefined,
+    readKeptSteps(redis, { task, record, report }),
   ]);
   const about = {
     ...describeRecord(task, record, { mayReadInput }),
     workflowId: record.workflowId ?? queue.workflowId,
   };
   return {
-    ...{ queue, pause, query, record, report, about, input },
+    ...{ queue, pause, query, record, report, about, input, keptSteps },
     ...attemptsOfRecord(record),
     workflowName: workflows.find(({ id }) => id === about.workflowId)?.name,
     keptUntil: ttl > 0 && record.endedAt !== undefined ? currentTime() + ttl : undefined,

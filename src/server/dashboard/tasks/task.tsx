@@ -26,6 +26,7 @@ import { Attempts } from './attempts';
 import { CancelButton } from './cancel';
 import { Details, Input, Result, Usage } from './cards';
 import type { TaskDetails } from './details';
+import { KeptStepsCard } from './keptSteps';
 
 /** The dead-letter reason for a task whose execution a user stopped in n8n. */
 const STOPPED = 'canceled_by_user';
@@ -73,6 +74,7 @@ export function taskScreen(task: TaskDetails): Screen {
       <div class="split wide">
         <div class="stack start">
           <Attempts {...task} />
+          {task.keptSteps && <KeptStepsCard {...task.keptSteps} />}
           <Input {...task} />
           <Result {...report} />
           {deadLetter && <CodeCard title="Headers" value={deadLetter.headers} />}
@@ -222,7 +224,7 @@ const DeadLettered: FC<TaskDetails> = ({
   let next: Child =
     reason === STOPPED && !isTooLate
       ? 'Replay it to run it again.'
-      : replayAdvice(message, 1, isTooLate ? 1 : 0);
+      : replayAdvice(deadLetter?.cause, 1, isTooLate ? 1 : 0);
   if (!deadLetter)
     next = deadLetterError ?? 'Its dead letter has been replayed, discarded or removed.';
   else if (report.state === 'done')

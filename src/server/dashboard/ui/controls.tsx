@@ -83,6 +83,24 @@ export const Select: FC<SelectProps> = ({ label, name, value: current = '', opti
   </label>
 );
 
+interface RadiosProps extends Omit<SelectProps, 'options'> {
+  readonly options: readonly (readonly [value: string, title: string, detail: string])[];
+}
+
+export const Radios: FC<RadiosProps> = ({ label, name, value: current = '', options }) => (
+  <fieldset class="radios">
+    <legend>{label}</legend>
+    {options.map(([value, title, detail]) => (
+      <label class="check">
+        <input type="radio" name={name} value={value} checked={value === current} />
+        <span>
+          {title} <small>{detail}</small>
+        </span>
+      </label>
+    ))}
+  </fieldset>
+);
+
 interface FilterBarProps {
   readonly textLabel: string;
   readonly values: Partial<Record<'text' | 'queue' | 'tenant', string | undefined>>;
