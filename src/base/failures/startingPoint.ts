@@ -186,6 +186,8 @@ export const describeReason = (reason: StartReason): string =>
   // A later release may store other reasons.
   REASONS[reason] ?? reason;
 
+export const describeGap = (gap: Gap): string => GAPS[gap] ?? gap;
+
 /** Says where an attempt started and why, in words that can follow "This attempt". */
 export function describeStart(start: StartingPoint): string {
   const place =
@@ -193,7 +195,7 @@ export function describeStart(start: StartingPoint): string {
       ? 'started at the trigger'
       : `continued ${start.is_after ? 'after' : 'at'} "${start.node}" with the data of execution ${start.execution}`;
   const gap = start.may_repeat;
-  const warning = gap ? `. Finished steps may repeat, because ${GAPS[gap] ?? gap}` : '';
+  const warning = gap ? `. Finished steps may repeat, because ${describeGap(gap)}` : '';
   return `${place}, because ${describeReason(start.reason)}${warning}`;
 }
 

@@ -13,7 +13,8 @@ import { HEADER } from '../../base/domain/names';
 import { amqpName, payloadSchema } from '../../base/domain/settings';
 import { readSettings } from '../../base/core/validation';
 import { currentTime } from '../../base/core/time';
-import { REPLAY_STARTS } from '../../base/failures/startingPoint';
+import type { TaskName } from '../../base/domain/task';
+import { describeGap, REPLAY_STARTS } from '../../base/failures/startingPoint';
 import { replayMessage } from '../../base/messages/encode';
 import type { Delivery, Publisher } from '../../base/domain/message';
 import type { Json } from '../../base/core/json';
@@ -25,7 +26,7 @@ import { type Signer, signerOf } from '../../base/redis/signingKeys';
 import { ExecutionStops, type WithStop } from '../tasks/cancel/stopRequests';
 import { KnownTasks, type TaskQuestion } from '../tasks/lookup/knownTasks';
 import { markReplayed } from '../tasks/lookup/replayed';
-import { decideOnJournal } from '../tasks/steps/storage';
+import { decideOnJournal, readJournalFacts } from '../tasks/steps/storage';
 import { queuesBehind, readCurrentQueues, type RegisteredQueue } from '../queues/queues';
 import { isResultWanted, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
@@ -244,6 +245,8 @@ class Replay {
   }
 
   private async preview(delivery: Delivery, summary: DeadLetterSummary): Promise<void> {
+    const refusal = await this.refusalOf(summary, this.settings.to ?? summary.queue);
+    if (refusal) return this.fail(refusal);
     this.counts.add(summary);
     if (await this.isSuperseded(delivery, summary)) this.superseded += 1;
     const { child } = deadChildOf(delivery, summary) ?? {};
@@ -293,33 +296,49 @@ class Replay {
       this.counts.add(summary);
       await this.markReplayed(summary, to);
     } catch (error) {
-      if (concernsOneDeadLetter(error)) {
-        this.progress.failed += 1;
-        this.problem ??= formatError(error);
-      } else this.fatal ??= error instanceof Error ? error : new Error(messageOf(error));
+      if (concernsOneDeadLetter(error)) this.fail(error);
+      else this.fatal ??= error instanceof Error ? error : new Error(messageOf(error));
     } finally {
       this.control.onProgress?.(this.progress);
     }
   }
 
-  /** @throws ValidationError if the task is to continue, but would start over */
-  private async chooseStart(
-    { id, queue, key, execution }: DeadLetterSummary,
-    to: string,
-  ): Promise<void> {
-    const { start } = this.settings;
-    const { queueId } = this.swarm.queues.get(to) ?? {};
-    const hasJournal =
-      queueId !== undefined &&
-      key !== null &&
-      to === queue &&
-      (await this.queue.withRedis((redis) => decideOnJournal(redis, { queueId, key }, id, start)));
-    if (hasJournal || start !== 'continue' || execution === null) return;
-    throw new ValidationError(
-      `Task "${key}"`,
-      `cannot continue, because ${to === queue ? 'its steps are not stored' : 'its steps belong to its own queue'}`,
+  private fail(error: unknown): void {
+    this.progress.failed += 1;
+    this.problem ??= formatError(error);
+  }
+
+  /** Names the task's journal, which belongs to the queue in which the task has run. */
+  private journalOf({ queue, key }: DeadLetterSummary, to: string | null): TaskName | undefined {
+    const { queueId } = this.swarm.queues.get(to ?? '') ?? {};
+    return queueId === undefined || key === null || to !== queue ? undefined : { queueId, key };
+  }
+
+  /** Returns an error if the task is to continue, but might repeat a write. */
+  private async refusalOf(
+    summary: DeadLetterSummary,
+    to: string | null,
+  ): Promise<ValidationError | undefined> {
+    if (this.settings.start !== 'continue' || summary.execution === null) return undefined;
+    const task = this.journalOf(summary, to);
+    const facts = task && (await this.queue.withRedis((redis) => readJournalFacts(redis, task)));
+    const isOwn = facts?.deadId === summary.id;
+    if (isOwn && !facts.gap) return undefined;
+    const lack = isOwn && facts.gap ? describeGap(facts.gap) : 'its steps are not stored';
+    return new ValidationError(
+      `Task "${summary.key}"`,
+      `cannot continue, because ${to === summary.queue ? lack : 'its steps belong to its own queue'}`,
       'Replay it from the start if all of its nodes may run again.',
     );
+  }
+
+  /** @throws ValidationError if the task cannot start as it is told to */
+  private async chooseStart(summary: DeadLetterSummary, to: string): Promise<void> {
+    const [refusal, task] = [await this.refusalOf(summary, to), this.journalOf(summary, to)];
+    if (refusal) throw refusal;
+    const { start } = this.settings;
+    if (task)
+      await this.queue.withRedis((redis) => decideOnJournal(redis, task, summary.id, start));
   }
 
   private async stopExecutions(summary: DeadLetterSummary): Promise<void> {

@@ -1,6 +1,6 @@
 import { counted } from '../../base/core/format';
 import type { TaskName } from '../../base/domain/task';
-import type { Gap, ReplayStart } from '../../base/failures/startingPoint';
+import { describeGap, type ReplayStart } from '../../base/failures/startingPoint';
 import type { RedisClient } from '../../base/redis/client';
 import type { TaskView } from '../../engine/tasks/lookup/getTask';
 import { shownState } from '../../engine/tasks/lookup/replayed';
@@ -31,14 +31,6 @@ export interface DeadLetterSteps extends KeptSteps {
 export const AFTER_INTERRUPTION = 'after an outage, a limit or a crash';
 
 const ENDED_ITSELF = 'because the workflow ended the attempt itself and may have undone its writes';
-
-const GAPS: Readonly<Record<Gap, string>> = {
-  missing: 'the journal of steps is missing',
-  unreadable: 'the journal of steps cannot be read',
-  full: 'the journal of steps or Redis was full',
-  not_stored: 'Store Input is off',
-  not_followed: 'the steps after a wait were not recorded',
-};
 
 /** Returns undefined unless the task waits for a retry or is dead-lettered, and has a journal. */
 export async function readKeptSteps(
@@ -74,8 +66,7 @@ function keptStepsIn({ summary, gap }: JournalFacts, outlook: string): KeptSteps
     nodes: summary?.nodes ?? [],
     omitted: summary?.omitted ?? 0,
     outlook,
-    // A later release may store other gaps.
-    warning: cause && `Finished steps may repeat, because ${GAPS[cause] ?? cause}.`,
+    warning: cause && `Finished steps may repeat, because ${describeGap(cause)}.`,
   };
 }
 

@@ -135,20 +135,19 @@ const appendScript = luaScript(__dirname, 'appendSteps', {
  * Records what a user has chosen for the journal of a dead letter. Idempotent.
  *
  * @param choice undefined for a replay with the default start
- * @returns false if the dead letter has no journal
  */
 export async function decideOnJournal(
   redis: RedisClient,
   { queueId, key }: TaskName,
   deadId: string,
   choice: ReplayStart | 'discard' | undefined,
-): Promise<boolean> {
+): Promise<void> {
   const keys = {
     task: redis.keys.task(queueId, key),
     steps: redis.keys.steps(queueId, key),
     responses: redis.keys.answers(queueId, key),
   };
-  return (await decideScript.run(redis, keys, { deadId, choice })) === 1;
+  await decideScript.run(redis, keys, { deadId, choice });
 }
 
 const decideScript = luaScript(__dirname, 'decideOnJournal', {

@@ -16,7 +16,8 @@
 -- include base/redis/fields
 -- include base/redis/fingerprint
 -- include engine/tasks/records/notDone
-local task = read_fields(KEY.task, 'state', 'fence', 'fingerprint', 'first_seen', 'outcome', 'completed_by', 'not_done', 'steps')
+local task = read_fields(KEY.task, 'state', 'fence', 'fingerprint', 'first_seen', 'outcome', 'completed_by', 'not_done', 'steps',
+  'dead_id')
 -- Redis has lost the record, which the next renewal of the lease restores.
 if not task.state then return {'ignored'} end
 local is_current = task.fence == ARG.fence
@@ -30,6 +31,12 @@ if task.state == 'done' or task.outcome == 'complete' then
 end
 
 local journal = task.steps and read_fields(KEY.steps, 'writer', 'claim', 'dead_id', 'history', 'replay') or {}
+-- An execution that has timed out can make its first write after its dead letter, and a replay must know of that write.
+if task.state == 'dead_lettered' and not journal.dead_id then
+  if task.outcome or is_not_done(task, ARG.fence) then return {'ended'} end
+  if not ARG.claims then return {'ignored'} end
+  journal.dead_id = task.dead_id
+end
 local claimant, claims = string.match(journal.claim or '', '^(%d+) (%d+)$')
 if claimant and claimant ~= ARG.fence and journal.claim ~= ARG.seenClaim then return {'superseded'} end
 if journal.writer ~= ARG.fence then

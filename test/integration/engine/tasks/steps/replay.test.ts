@@ -225,3 +225,47 @@ test('a dead letter keeps its journal when a later task with its key succeeds wi
   expect(await replayed(world, { start: 'continue' })).toMatchObject({ replayed: 1 });
   expect((await queue.next()).past.stored).toMatchObject({ writer: token.fence });
 });
+
+test('a replay from the start does not continue with steps that were first stored after the dead letter', async () => {
+  const queue = await startJournaledQueue(world);
+  const { item, journal, end } = await queue.start();
+  await report(world, item, { kind: 'dead_letter', message: 'invalid order', isAsked: true });
+  await world.plain.waitForDepth(DEAD, 1);
+  await write(journal, 'Notify Team');
+  await journal.save('close');
+  await end(SUCCEEDED);
+  await queue.deadLettered();
+  await replayed(world, { start: 'start_over' });
+  const { stored } = (await queue.next()).past;
+  // Without a journal, a replayed task starts over too.
+  expect(stored ? stored.replay : 'start_over').toBe('start_over');
+});
+
+test.each([
+  [undefined, 'continue'],
+  ['start_over', 'start_over'],
+] as const)(
+  'a replay with the start %s knows of a first write that a timed-out execution has made after its dead letter',
+  async (start, replay) => {
+    const queue = await startJournaledQueue(world, NO_RETRY);
+    const { journal, token, timeOut } = await queue.start();
+    await timeOut();
+    await world.plain.waitForDepth(DEAD, 1);
+    await write(journal, 'Send Mail');
+    await replayed(world, { start });
+    expect((await queue.next()).past.stored).toMatchObject({ writer: token.fence, replay });
+  },
+);
+
+test.each([false, true])(
+  'a task whose journal lacks steps cannot be told to continue (dry run: %s)',
+  async (dryRun) => {
+    const queue = await startJournaledQueue(world);
+    await deadLetterWithSteps(world, queue, 'a', { gap: 'not_stored' });
+    expect(await replayed(world, { start: 'continue', dryRun })).toMatchObject({
+      replayed: 0,
+      failed: 1,
+      problem: expect.stringContaining('cannot continue, because Store Input is off'),
+    });
+  },
+);

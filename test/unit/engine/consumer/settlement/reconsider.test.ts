@@ -10,7 +10,7 @@ import {
 const NOW = Date.parse('2026-01-01T00:00:00Z');
 const CONTEXT: RetryContext = {
   task: {},
-  attemptInfo: { attempt: 5, snoozes: 0, ageMs: 0, snoozedMs: 0 },
+  attemptInfo: { attempt: 4, snoozes: 0, ageMs: 0, snoozedMs: 0 },
   policy: retrySchema.parse({ baseMs: 1000 }),
   now: NOW,
   random: 0.5,
@@ -33,12 +33,11 @@ function deadLetterOf(given: Partial<RunError>, cue: Cue = {}) {
 }
 
 test.each([403, 404, 410])(
-  'HTTP %i after kept reads gets a retry that uses no attempt, even in the last attempt',
+  'HTTP %i after kept reads gets a retry that uses an attempt',
   (httpStatus) => {
     expect(reconsider(deadLetterOf({ httpStatus }), KEPT_READS, CONTEXT)).toMatchObject({
       kind: 'retry',
-      counts: false,
-      isFree: true,
+      counts: true,
       error: { httpStatus },
     });
   },
@@ -50,6 +49,7 @@ test.each<[string, StartingPoint | undefined, Partial<RetryContext>?]>([
   ['if no read was kept', CONTINUED],
   ['if the reads have just been repeated', { ...KEPT_READS, reason: 'outdated' }],
   ['if retries are off', KEPT_READS, { policy: retrySchema.parse({ ifRunFails: 'dead_letter' }) }],
+  ['in the last attempt', KEPT_READS, { attemptInfo: { ...CONTEXT.attemptInfo, attempt: 5 } }],
   ['if the deadline leaves no time', KEPT_READS, { task: { deadline: NOW + 1 } }],
 ])('HTTP 404 stays a dead letter %s', (_when, start, context = {}) => {
   const next = deadLetterOf({ httpStatus: 404 });
