@@ -47,7 +47,7 @@ type Field =
 export type Hash = Readonly<Partial<Record<Field, string | undefined>>>;
 
 /** The effect of one Lua script call on one task record. */
-interface Transition {
+export interface Transition {
   readonly key: string;
   readonly script: string;
   readonly before: Hash;
@@ -91,6 +91,8 @@ export class Invariants {
   readonly tasksBegun = new Map<string, number>();
   /** Redis keys of all tasks that a script was called for. */
   readonly taskKeys = new Set<string>();
+  /** Further checks of each transition. Each returns the rules that are broken. */
+  readonly checks: ((transition: Transition) => Promise<string[]>)[] = [];
 
   constructor(private readonly real: RealRedis) {}
 
@@ -110,7 +112,7 @@ export class Invariants {
     const now = advanceClock(1);
     const answer = await this.real.client.run(inGivenTime(script), keys, [...args, now * 1000]);
     const after = await read();
-    tasks.forEach((key, index) => {
+    const transitions = tasks.map((key, index) => {
       const change = { before: before[index] ?? {}, after: after[index] ?? {} };
       for (const field of Object.keys(change.after)) {
         if (STORED_TASK_FIELDS.has(field)) continue;
@@ -131,7 +133,14 @@ export class Invariants {
       if (state === 'dead_lettered' && fingerprint !== change.after.fingerprint) {
         this.replacedDeadLetters.add(`${key} ${fingerprint.slice(0, 16)}`);
       }
+      return transition;
     });
+    for (const transition of transitions) {
+      for (const check of this.checks) {
+        for (const rule of await check(transition))
+          this.violations.push(`${rule}: ${JSON.stringify(transition)}`);
+      }
+    }
     const group = keys.find((key) => key.endsWith('}:group'));
     for (const field of group ? await client.hkeys(group) : []) {
       if (STORED_GROUP_FIELDS.has(field)) continue;
@@ -178,11 +187,13 @@ const FENCED = new Set(
   ),
 );
 const SETTLING = new Set([scheduleRetryScript, recordDeadLetterScript].map(({ name }) => name));
+const OUTCOME = /^(?:complete|fail|retry_later|dead_letter|cancel|ended)$/;
 const RELEASING = new Set(['retryNow', 'readRetryCopy', 'finishRelease']);
 const WITH_FINGERPRINT = new Set([...SETTLING, finishTasksScript.name]);
 
 /**
- * Extracts the script arguments for the task key at `index`. Fencing tokens and fingerprints are found by their format.
+ * Extracts the script arguments for the task key at `index`. Fencing tokens, fingerprints and outcomes are found by
+ * their format.
  */
 function readCall(script: string, args: readonly string[], index: number) {
   const isFenced =
@@ -197,7 +208,7 @@ function readCall(script: string, args: readonly string[], index: number) {
   return {
     fence: isFenced ? find(/^\d{16}$/) : undefined,
     fingerprint: WITH_FINGERPRINT.has(script) ? find(/^[0-9a-f]{64}$/) : undefined,
-    settles: SETTLING.has(script) ? args.at(-1) : undefined,
+    settles: SETTLING.has(script) ? (args.find((arg) => OUTCOME.test(arg)) ?? '') : undefined,
   };
 }
 
@@ -348,7 +359,7 @@ function brokenInvariants(transition: Transition): string[] {
 }
 
 /** Whether a transition starts a new task. No two calls have the same time, so a new task changes `first_seen`. */
-function beginsTask({ script, before, after }: Transition): boolean {
+export function beginsTask({ script, before, after }: Transition): boolean {
   return script === acquireLeaseScript.name && before.first_seen !== after.first_seen;
 }
 
