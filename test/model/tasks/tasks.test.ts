@@ -30,7 +30,7 @@ test.each([
   ['Cancel applies to all earlier sends and to no later one', CancelSimulation, cancelEvents],
   ['Stop Execution reaches all executions, and is final', StopSimulation, stopEvents],
   [
-    'an attempt continues only its own task, and reuses no response twice',
+    'an attempt keeps only the steps of its own task, and shares no response and no write',
     ContinuingSimulation,
     continuingEvents,
   ],
@@ -66,8 +66,9 @@ test('the attempt after a service error keeps the finished passes, and reuses th
       for (const process of [0, 1]) {
         await simulation.take(process, 9);
         const own = await simulation.begin(simulation.run());
-        for (const finishes of [true, true, false])
-          if (own) await simulation.runPass(own, finishes);
+        for (const stopsIn of [undefined, undefined, 'request'] as const)
+          if (own) await simulation.runPass(own, stopsIn);
+        await own?.journal.save('close');
         await simulation.end(UNAVAILABLE, 9);
         simulation.pass(simulation.broker.nextDue() ?? 0);
       }
