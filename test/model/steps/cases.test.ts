@@ -1,0 +1,66 @@
+import type { Design } from './blocks';
+import { findViolations } from './rules';
+import { type Ending, type Scenario, useSimulation } from './simulation';
+import type { FaultKind, Point } from './trial';
+
+/* Cases with chosen faults. They show that the model's faults take the paths that they stand for. */
+
+const simulation = useSimulation();
+
+/** A fault at the first point whose name matches. */
+type Placed = readonly [kind: FaultKind, of: Point['of'], name: RegExp];
+
+/** Runs a workflow without and with faults, and checks the model's rules. */
+async function disturb(
+  design: Design,
+  placed: readonly Placed[],
+  settings: Omit<Scenario, 'faults'> = {},
+): Promise<Ending> {
+  const [expected] = (await simulation().run(design, [{ faults: [] }])) as [Ending];
+  const faults = placed.map(([kind, of, name]) => ({
+    kind,
+    at: expected.points.find((point) => point.of === of && name.test(point.name)) as Point,
+  }));
+  const scenario = { faults, prunes: true, ...settings };
+  const [ending] = (await simulation().run(design, [scenario])) as [Ending];
+  expect(ending.faults).toEqual(faults);
+  expect(findViolations(design, expected, ending)).toEqual([]);
+  return ending;
+}
+
+const MESSAGES: Design = {
+  items: 2,
+  blocks: [{ kind: 'key' }, { kind: 'call', mode: 'each', body: [{ kind: 'message' }] }],
+};
+const SECOND_MESSAGE = /^item1 .* Message\d+$/;
+
+test.each<[FaultKind, Omit<Scenario, 'faults'>, reason: string, writes: number]>([
+  ['unavailable', {}, 'unavailable', 2],
+  ['unavailable', { retryFrom: 'failed_node' }, 'unavailable', 2],
+  ['busy', {}, 'busy', 2],
+  ['error', {}, 'other_error', 2],
+  ['rejected', {}, 'replay', 2],
+  ['lost_response', {}, 'unavailable', 3],
+  ['crash_before', {}, 'crash', 2],
+  ['crash_after', {}, 'crash', 3],
+  ['crash_after', { isWorker: true }, 'crash', 3],
+])(
+  'after the fault %s in a sub-workflow with %j, a task continues for the reason %s, and makes %i writes in all',
+  async (kind, settings, reason, writes) => {
+    const ending = await disturb(MESSAGES, [[kind, 'request', SECOND_MESSAGE]], settings);
+    expect(JSON.parse(ending.record.start ?? '')).toMatchObject({ from: 'failed_node', reason });
+    expect(ending.writes).toHaveLength(writes);
+    expect(ending.replays).toBe(kind === 'rejected' ? 1 : 0);
+  },
+);
+
+test('the rules notice a repeated write and a changed key if every attempt starts at the trigger', async () => {
+  const [expected] = (await simulation().run(MESSAGES, [{ faults: [] }])) as [Ending];
+  const at = expected.points.findLast(({ of }) => of === 'request') as Point;
+  const scenario: Scenario = { faults: [{ kind: 'error', at }], retryFrom: 'trigger' };
+  const [ending] = (await simulation().run(MESSAGES, [scenario])) as [Ending];
+  expect(findViolations(MESSAGES, expected, ending)).toEqual([
+    '"item0 Key2~ Message5" was written 2 times instead of 1',
+    '"item0 Key2" has had 2 values',
+  ]);
+});
