@@ -96,7 +96,7 @@ export {
 export { withCounts } from './base/domain/taskBody';
 export { titleOf } from './base/domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
-export { isServiceError, PAUSED_BY_A_PERSON } from './base/failures/classify';
+export { isServerUnavailable, isServiceError, PAUSED_BY_A_PERSON } from './base/failures/classify';
 export type { Answer, Rule } from './base/failures/rule';
 export { findRule, UNHANDLED_FAILURES } from './base/failures/rules';
 export { SERVER_REPLY } from './base/failures/serverRules';

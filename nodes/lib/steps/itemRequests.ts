@@ -21,6 +21,7 @@ import {
   wantsFullResponse,
 } from '../n8nInternals/runningExecution/requestHelpers';
 import { nodeOf } from '../n8nInternals/runningExecution/workflowNodes';
+import { noteUncertainty } from './outcome';
 import { restoreResponse, type StoredResponse, storeResponse } from './responses';
 import { encodeResult } from './results';
 import type { Scope } from './scope';
@@ -98,7 +99,12 @@ export class ItemRequests {
     if (!this.isOnePerItem) await this.finishBefore(itemIndex);
     const { attempt } = this.scope;
     if (attempt.journal.isSuperseded) throw await attempt.giveWay(this.context);
-    const sent = await inRequest.run(this.step, () => call.send());
+    const sent = await inRequest
+      .run(this.step, () => call.send())
+      .catch((error: unknown) => {
+        noteUncertainty(this.scope.record, this.step, nodeOf(this.context), [error]);
+        throw error;
+      });
     // Metering would book a recorded response as a new request. The response cache covers such requests instead.
     if (errorInResponse(sent, options) || (url && isLlmRequest(url, () => fieldsIn(options.body))))
       return sent;

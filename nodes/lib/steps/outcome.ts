@@ -1,6 +1,13 @@
 import type { INode, INodeExecutionData } from 'n8n-workflow';
 
-import { fieldsIn, messageOf, type Step, type StepFailure, stringIn } from '../../../src/internal';
+import {
+  fieldsIn,
+  isServerUnavailable,
+  messageOf,
+  type Step,
+  type StepFailure,
+  stringIn,
+} from '../../../src/internal';
 import { readRecordedError } from '../executions/errors/recorded';
 import { kindOf } from '../executions/workflowGraph';
 import { isRunnerFailure, wordingsOf } from '../n8nInternals/access/n8nTexts';
@@ -79,6 +86,21 @@ function errorInResponse(node: INode, response: unknown): unknown[] | undefined 
   const text = stringIn(response);
   const error = reportedError(text) ?? (kindOf(node) === 'mcpClient' ? text : undefined);
   return error === undefined ? undefined : [error];
+}
+
+/**
+ * Marks a write whose error leaves open whether it took effect. The task's history cannot tell, because it has only the
+ * error that ended the attempt, which may be that of another item or of a later try.
+ */
+export function noteUncertainty(
+  record: ExecutionRecord,
+  step: Step,
+  node: INode,
+  error: readonly unknown[],
+): void {
+  if (step.effect !== 'write') return;
+  if (isServerUnavailable(readRecordedError(record, [...error, { node }], {})))
+    step.isUncertain = true;
 }
 
 export function failureOf(

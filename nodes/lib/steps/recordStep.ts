@@ -5,7 +5,7 @@ import { runsIn } from '../n8nInternals/runData/nodeRuns';
 import { runNotesOf } from '../n8nInternals/runningExecution/runNotes';
 import { type EndedRun, readCarried } from './carried';
 import { leaveCursor } from './cursor';
-import { describeOutcome, failureOf, isTurn, type Outcome } from './outcome';
+import { describeOutcome, failureOf, isTurn, noteUncertainty, type Outcome } from './outcome';
 import { itemListsIn } from './results';
 import type { NodeCall, StepCall } from './stepCall';
 import { idOf } from './stepWorkflow';
@@ -86,6 +86,7 @@ export function recordOutcome(
   step.end ??= steps.tick();
   step.ms = Date.now() - step.at;
   step.failure = failureOf(record, step, node, outcome);
+  if (firstError) noteUncertainty(record, step, node, firstError);
   step.isTurn = step.kind === 'node' ? isTurn(output) : undefined;
   attempt.mayFail ||= firstError !== undefined;
 

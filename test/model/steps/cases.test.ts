@@ -64,3 +64,28 @@ test('the rules notice a repeated write and a changed key if every attempt start
     '"item0 Key2" has had 2 values',
   ]);
 });
+
+test.each([
+  ['in the next attempt', 'stops'],
+  ['in the next try of Retry On Fail', 'retries'],
+] as const)(
+  'a write whose response was lost keeps its generated key after an ordinary error %s',
+  async (_where, onError) => {
+    const { writes } = await disturb(
+      { items: 1, blocks: [{ kind: 'key' }, { kind: 'post', onError }] },
+      [
+        ['lost_response', 'request', /Post/],
+        ['error', 'request', /Post/],
+      ],
+    );
+    expect(writes.map(({ body }) => body)).toEqual([writes[0]?.body, writes[0]?.body]);
+  },
+);
+
+test('an item whose response was lost keeps its generated key if the node reports the ordinary error of another item', async () => {
+  const { writes } = await disturb({ items: 2, blocks: [{ kind: 'key' }, { kind: 'post' }] }, [
+    ['error', 'request', /^item0 .* Post/],
+    ['lost_response', 'request', /^item1 .* Post/],
+  ]);
+  expect(new Set(writes.map(({ body }) => body)).size).toBe(2);
+});
