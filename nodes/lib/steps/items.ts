@@ -10,7 +10,7 @@ import type { Run } from '../n8nInternals/runningExecution/nodeTypes';
 import { ItemRequests } from './itemRequests';
 import { contentOf, digestOf, itemListsIn } from './results';
 import { runStep } from './runStep';
-import type { NodeCall } from './stepCall';
+import type { NodeCall, StepCall } from './stepCall';
 
 /*
  * Makes each item of a node a step of its own, so that a failure at one item does not repeat the others.
@@ -29,7 +29,7 @@ const READS_POSITION = /\$(?:itemIndex|position|node\b|items?\(|input\.(?:all|fi
 
 /** Runs a node that has several input items, or had several when it failed. */
 export async function runItems(
-  call: NodeCall,
+  call: NodeCall & Pick<StepCall, 'earlier'>,
   step: Step,
   run: Run,
   isDeclarative: boolean,
@@ -45,6 +45,7 @@ export async function runItems(
     .getInputData()
     .map((item) => digestOf(contentOf(item), attempt.settings.swarm));
   await refuseOtherItems(call, step, digests);
+  if (call.earlier?.inputs === step.inputs) dropReplacedItems(call, step, digests);
   if (callsForEach) {
     recordCalls(call, step, digests);
     return await run();
@@ -69,6 +70,17 @@ async function refuseOtherItems(
     kind === 'item' && wrote && !source.split(' ').every((digest) => present.has(digest));
   const gone = attempt.protectsWrites && attempt.journal.steps.childrenOf(step.id).find(isGone);
   if (gone) throw await attempt.refuse(context, gone, 'other_items');
+}
+
+/**
+ * Drops the failed items whose input a repeated read has changed. The node has as many items as before, so they run
+ * again as new items, and the task must not report their failed steps as bypassed.
+ */
+function dropReplacedItems({ scope }: NodeCall, step: Step, digests: readonly string[]): void {
+  const { steps } = scope.attempt.journal;
+  const present = new Set(digests);
+  for (const item of steps.childrenOf(step.id))
+    if (item.kind === 'item' && item.use === 'retry' && !present.has(item.source)) steps.drop(item);
 }
 
 function runItem(

@@ -153,7 +153,8 @@ async function runNode(
         .childrenOf(step.id)
         .some(({ kind }) => kind === 'item');
       const hasItems = hadItems || ((inputs ?? 0) > 1 && context.getInputData().length > 1);
-      return await (hasItems ? runItems({ scope, context, node }, step, run, isRouted) : run());
+      if (!hasItems) return await run();
+      return await runItems({ scope, context, node, earlier: call.earlier }, step, run, isRouted);
     },
   };
   const kept = again?.wasKept && attempt.resultOf(again.step);

@@ -89,3 +89,14 @@ test('an item whose response was lost keeps its generated key if the node report
   ]);
   expect(new Set(writes.map(({ body }) => body)).size).toBe(2);
 });
+
+test('a failed call for an item is not reported as bypassed if a repeated read has only changed that item', async () => {
+  const { record } = await disturb(
+    {
+      items: 2,
+      blocks: [{ kind: 'token' }, { kind: 'call', mode: 'each', body: [{ kind: 'message' }] }],
+    },
+    [['error', 'request', /^item0 .* Message/]],
+  );
+  expect(record.failed_steps).toBeUndefined();
+});
