@@ -189,7 +189,7 @@ describe('a task ends exactly once when', () => {
       simulation.process(0).loseChannel();
       simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
-      await simulation.end(failed(400), 6);
+      await simulation.end(failed(400), 7);
       simulation.publish({ key: 'a', version: 1 }, 'a1');
       await simulation.take(1, 1);
       const { fingerprint } = await simulation.hashOf('a');
@@ -267,7 +267,7 @@ describe('a task ends exactly once when', () => {
       simulation.backUp();
       await simulation.take(0, 1);
       await simulation.emptyRedis();
-      await simulation.end(failed(400), 5);
+      await simulation.end(failed(400), 6);
       simulation.restoreBroker();
     });
   });
@@ -291,7 +291,7 @@ describe('a task ends exactly once when', () => {
   test('a crash interrupts dead-lettering, and a new task then reuses the idempotency key', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
-      await simulation.end(failed(400), 2);
+      await simulation.end(failed(400), 3);
       simulation.crash(0);
       simulation.pass(WAIT_LIMIT_MS);
       simulation.publish({ key: 'a', version: 1 }, 'a1');
@@ -309,7 +309,7 @@ describe('a task ends exactly once when', () => {
       simulation.publish({ key: 'a', version: 0 }, 'again');
       simulation.backUp();
       await simulation.take(0, 1);
-      await simulation.end(failed(400), 5);
+      await simulation.end(failed(400), 6);
       simulation.restoreBroker();
     });
   });
@@ -323,7 +323,7 @@ describe('a task ends exactly once when', () => {
       await simulation.take(1, 1);
       await simulation.end(failed(), 5);
       await simulation.emptyRedis();
-      await simulation.end(failed(400), 2, stale);
+      await simulation.end(failed(400), 3, stale);
       simulation.crash(0);
       expect(await simulation.hashOf('a')).toMatchObject({ ...DEAD_LETTERED, published: '0' });
     });
@@ -338,7 +338,7 @@ describe('a task ends exactly once when', () => {
       await simulation.restore('a', running);
       simulation.pass(LEASE_MS + 1000);
       await simulation.take(1, 1);
-      await simulation.end(failed(400), 5);
+      await simulation.end(failed(400), 6);
       simulation.restoreBroker();
     });
   });
@@ -346,9 +346,9 @@ describe('a task ends exactly once when', () => {
   test('it is still being dead-lettered as a new task with the same idempotency key arrives', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
-      // The first Redis call reads the task's earlier attempts. The second records the dead letter, but its reply is
-      // lost.
-      await simulation.end(failed(400), 1);
+      // The first two Redis calls read the attempt's start and the task's earlier attempts. The third records the dead
+      // letter, but its reply is lost.
+      await simulation.end(failed(400), 2);
       await simulation.process(0).step(0, 'lost_after');
       simulation.publish({ key: 'a', version: 1 }, 'a1');
       await simulation.take(1, 1);
