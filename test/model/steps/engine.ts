@@ -50,6 +50,8 @@ let executionCount = 0;
 /** Runs the executions of one task. */
 export class Engine {
   private readonly executions = new Map<string, Execution>();
+  /** A new execution runs with the very objects of its caller, by which the package recognises that caller. */
+  private readonly fresh = new WeakMap<Execution, IRunExecutionData>();
   private latest: Execution | undefined;
 
   constructor(private readonly installation: Installation) {}
@@ -98,9 +100,6 @@ export class Engine {
     this.fresh.set(execution, record);
     return execution;
   }
-
-  /** A new execution runs with the very objects of its caller, by which the package recognises that caller. */
-  private readonly fresh = new WeakMap<Execution, IRunExecutionData>();
 
   private graphOf(workflow: string): Graph {
     return structuredClone(this.installation.workflows[workflow] as Graph);
@@ -154,7 +153,10 @@ export class Engine {
     if (ended.waitTill) caller.child = child;
     if (!error) return { executionId, data: lastOutputOf(ended), waitTill: ended.waitTill };
     // As n8n's `objectToError` does, pass on a copy of the error.
-    const copy = { ...error, executionId, workflowId } as { node?: INode; message: string };
+    const copy = Object.assign({ ...error }, { executionId, workflowId }) as unknown as {
+      node?: INode;
+      message: string;
+    };
     const thrown = copy.node
       ? new NodeOperationError(copy.node, copy as never, copy)
       : new Error(copy.message);

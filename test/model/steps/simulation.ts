@@ -74,6 +74,7 @@ export class Simulation {
   );
   private consumer: RunningConsumer | undefined;
   private sent = 0;
+  private executed = 0;
   private failure: Error | undefined;
 
   constructor(
@@ -112,7 +113,13 @@ export class Simulation {
   private async complete(tasks: readonly Task[]): Promise<void> {
     const done = new Set<Task>();
     for (;;) {
-      const { dead } = await until('A rest of all tasks', () => this.findRest(tasks, done));
+      // The time limit applies to each execution, because a busy machine can take long for all of them.
+      const { executed } = this;
+      const { dead } = await until<{ dead?: [Task, string][] }>(
+        'A rest of all tasks',
+        async () => (await this.findRest(tasks, done)) ?? (this.executed > executed && {}),
+      );
+      if (!dead) continue;
       const vanished = tasks.filter(({ phase }) => phase === 'vanished');
       const isDue = ([task, id]: [Task, string]) =>
         !task.replayed.has(id) &&
@@ -207,6 +214,7 @@ export class Simulation {
     const running = (this.lanes.shift() as Promise<unknown>).then(() => this.child.ask(command));
     this.lanes.push(running);
     const end = (await running) as RunEnd | 'crashed';
+    this.executed += 1;
     // An execution reports its end to Redis first, so the next attempt may have started by now.
     if (task.token === token)
       task.phase = end !== 'crashed' && end.kind === 'waiting' ? 'suspended' : 'idle';

@@ -92,5 +92,6 @@ test(
       ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
     });
   },
-  RUNS * 60_000,
+  // A workflow takes a few seconds, but more than a minute on an overloaded machine (measured).
+  RUNS * 300_000,
 );
