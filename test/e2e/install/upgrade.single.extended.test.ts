@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { getTask, queueIdOfQueue, withRedis } from '../../../src';
+import { runCli } from '../../support/clients/cli';
 import { startProvider } from '../../support/llm/provider';
 import { installPack } from '../../support/n8n/n8nPack';
 import { startOwning } from '../../support/process/owned';
@@ -13,7 +14,6 @@ import { eventually } from '../../support/time/until';
 import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
 import { chainRoot } from '../../support/workflows/agentWorld';
 import { readTask } from '../../support/workflows/shapes/publishedShape';
-import { workflowActions } from '../../support/workflows/workflowActions';
 
 const MODEL_LINK = { from: 'Model', to: 'Root', as: 'ai_languageModel' } as const;
 const PAGES = ['a', 'b', 'c'];
@@ -152,7 +152,8 @@ test.each([
 
     await world.changeTo(to);
     await world.plain.waitForConsumers('orders', 1);
-    await workflowActions(world).cli('queue', 'retry-now', 'orders', 'a');
+    const server = ['--prefix', world.keys.prefix, '--redis', world.redisServer.url];
+    await runCli(['queue', 'retry-now', 'orders', 'a', ...server]);
     await eventually(async () => expect(await task()).toMatchObject({ state: 'done' }));
     expect((await task()).history.at(-1)?.start).toMatchObject({
       from: 'failed_node',

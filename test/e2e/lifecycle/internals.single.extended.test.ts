@@ -322,5 +322,4 @@ test('if n8n lacks the internal API node_types, a retry starts at the trigger an
     'missing_internal',
   );
   expect(world.witness.bodies('stateless')).toHaveLength(2);
-  await reported('every retry starts at the trigger');
 });

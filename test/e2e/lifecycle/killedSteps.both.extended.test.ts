@@ -1,6 +1,7 @@
 import { queueIdOfQueue, withRedis } from '../../../src';
 import { readJournalFacts } from '../../../src/engine/tasks/steps/storage';
 import { connectPlainRedis } from '../../support/clients/plainRedis';
+import type { Provider } from '../../support/llm/provider';
 import { MODE } from '../../support/n8n/mode';
 import { useOwnN8n } from '../../support/n8n/useOwnN8n';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
@@ -11,6 +12,7 @@ import { call, chain } from '../../support/workflows/shapes/steps';
 
 const NEVER = new Promise<number>(() => undefined);
 
+let provider: Provider;
 let redisServer: RedisServer;
 const world = useOwnN8n(async () => ({
   workers: 1,
@@ -18,7 +20,7 @@ const world = useOwnN8n(async () => ({
   env: { QUEUE_WORKER_STALLED_INTERVAL: '5000' },
   witness: { answer: (key, count) => (key === 'hangs' && count === 1 ? NEVER : 200) },
 }));
-afterAll(() => redisServer?.stop());
+afterAll(() => Promise.all([redisServer?.stop(), provider?.stop()]));
 
 /** Kills the process that runs the executions, and starts it again. */
 async function crash(): Promise<void> {
@@ -34,7 +36,7 @@ async function crash(): Promise<void> {
 
 test('after a kill, only the request that was in flight is repeated, and with the same key', async () => {
   const stage = await startStage(world, 'killed');
-  world.onStop(() => stage.provider.stop());
+  ({ provider } = stage);
   const flow = new Flow(stage, 'Book a table');
   chain(flow);
   flow.append(flow.node.effect('mail'));
@@ -63,7 +65,7 @@ test('after a kill, only the request that was in flight is repeated, and with th
   expect({
     requests: ['mail', 'inner', 'a', 'hangs', 'c'].map((key) => bodies(key).length),
     keys: new Set(bodies('hangs')).size,
-    paid: stage.provider.calls.length,
+    paid: provider.calls.length,
     charged: (await task()).usage?.calls,
   }).toEqual({ requests: [1, 1, 1, 2, 1], keys: 1, paid: 1, charged: 1 });
 });
