@@ -29,6 +29,8 @@ export function replayAdvice(
     return 'Raise Max Cost per Swarm, then start the swarm again. A replayed subtask keeps the old limit.';
   if (tooLate === 0 && error?.endsWith('(cannot_continue)'))
     return `If the finished writes may run again, ${START_OVER}.`;
+  if (tooLate === 0 && error?.endsWith('(wait_timeout)'))
+    return `To send new links for an approval, ${START_OVER}.`;
   if (tooLate === 0) return `Fix the cause, then replay ${count === 1 ? 'it' : 'them'}.`;
   return tooLate < count
     ? 'Fix the cause, then replay them. Some are subtasks whose parent no longer waits, and will not get the result.'

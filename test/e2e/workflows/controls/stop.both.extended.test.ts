@@ -98,7 +98,11 @@ async function waitTooLong(queue: string, isNested = false) {
 }
 
 const onDeadLetters = (operation: string, queue: string) =>
-  node.task(operation, operation, { resource: 'deadLetter', queue, deadLetters: 'all' });
+  node.task(operation, operation, {
+    ...{ resource: 'deadLetter', queue, deadLetters: 'all' },
+    // Only a replay from the start asks for the approval again.
+    ...(operation === 'replay' && { options: { start: 'start_over' } }),
+  });
 
 test.each([
   ['replay', false],
