@@ -155,10 +155,8 @@ test.each([
     const server = ['--prefix', world.keys.prefix, '--redis', world.redisServer.url];
     await runCli(['queue', 'retry-now', 'orders', 'a', ...server]);
     await eventually(async () => expect(await task()).toMatchObject({ state: 'done' }));
-    expect((await task()).history.at(-1)?.start).toMatchObject({
-      from: 'failed_node',
-      node: 'Store',
-    });
+    const starts = (await task()).history.flatMap(({ start }) => start ?? []);
+    expect(starts).toMatchObject([{ from: 'failed_node', node: 'Store' }]);
     const [first, ...later] = world.witness.bodies('down-once');
     expect([world.witness.counts().get('mail'), later]).toEqual([1, [first]]);
   },

@@ -176,7 +176,7 @@ class Builder {
       combinator: 'and',
       conditions: [{ id: 'even', leftValue: '={{ $json.n % 2 === 0 }}', rightValue: '', operator }],
     };
-    const choice = kind === 'if' && this.add('If', 'if', { conditions } as never, from);
+    const choice = kind === 'if' && this.add('If', 'if', { conditions }, from);
     const ends = branches.map((blocks, at) => this.chain(blocks, choice ? [[choice, at]] : from));
     return merges ? this.merge(ends) : ends.flat();
   }

@@ -153,7 +153,7 @@ export class Engine {
     if (ended.waitTill) caller.child = child;
     if (!error) return { executionId, data: lastOutputOf(ended), waitTill: ended.waitTill };
     // As n8n's `objectToError` does, pass on a copy of the error.
-    const copy = Object.assign({ ...error }, { executionId, workflowId }) as unknown as {
+    const copy = Object.assign({}, error, { executionId, workflowId }) as unknown as {
       node?: INode;
       message: string;
     };

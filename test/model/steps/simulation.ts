@@ -229,7 +229,7 @@ export class Simulation {
   }
 
   private watch(work: Promise<unknown>): void {
-    work.catch((error: Error) => (this.failure ??= error));
+    work.catch((error: unknown) => (this.failure ??= error as Error));
   }
 
   private keyOf({ token }: Task, kind: 'task' | 'steps'): string {

@@ -54,6 +54,7 @@ const itemOf = (json: unknown, item: number): INodeExecutionData => ({
 function send(context: IExecuteFunctions, index: number): Promise<unknown> {
   const method = context.getNodeParameter('method', index) as IHttpRequestMethods;
   const uri = context.getNodeParameter('url', index) as string;
+  // eslint-disable-next-line @typescript-eslint/no-deprecated -- n8n's HTTP Request node uses this helper
   return context.helpers.request({ method, uri, json: true });
 }
 
@@ -146,7 +147,8 @@ const call: Execute = async (context, items) => {
   if (context.getNodeParameter('mode', 0) === 'once') return [await callOnce(context, items)];
   const output: Items = [];
   for (const [itemIndex, item] of items.entries()) {
-    const returned = await callWorkflow(context, [item]).catch((error: Error) => {
+    const returned = await callWorkflow(context, [item]).catch((cause: unknown) => {
+      const error = cause as Error;
       if (context.continueOnFail()) return [errorItemOf(error)];
       const message = `Error executing workflow with item at index ${itemIndex}`;
       const details = { message, description: error.message, itemIndex };

@@ -8,7 +8,9 @@ import { type Ending, type Scenario, useSimulation } from './simulation';
 import type { Fault } from './trial';
 
 const { MODEL_PATH } = process.env;
-const RUNS = modelRuns(32);
+/** A workflow takes seconds, and a minute on a busy machine. A test therefore has only a few, to stay within its time limit. */
+const WORKFLOWS = 4;
+const TESTS = MODEL_PATH ? 1 : Math.ceil(modelRuns(32) / WORKFLOWS);
 /** A workflow is run several times for each of its steps, so the time grows with the square of their number. */
 const MAX_POINTS = 50;
 /** How many tasks of each workflow get several faults anywhere, and how many get them at neighbouring requests. */
@@ -70,9 +72,9 @@ function scenariosOf({ points }: Ending, seed: number): Scenario[] {
   return fc.sample(fc.tuple(...all), { seed, numRuns: 1, unbiased: true }).flat();
 }
 
-test(
-  `a task makes the same writes and has the same result, whichever step fails or crashes (${RUNS} workflows, seed ${SEED})`,
-  async () => {
+test.each(Array.from({ length: TESTS }, (_none, at) => SEED + at))(
+  `a task makes the same writes and has the same result, whichever step fails or crashes (${WORKFLOWS} workflows, seed %d)`,
+  async (testSeed) => {
     const check = async (design: Design, seed: number) => {
       const [expected] = (await simulation().run(design, [{ faults: [] }])) as [Ending];
       expect(expected.record).toMatchObject({ state: 'done', attempts: '0' });
@@ -88,10 +90,9 @@ test(
       expect(violations.slice(0, 5)).toEqual([]);
     };
     await fc.assert(fc.asyncProperty(designs, fc.noShrink(fc.nat()), check), {
-      numRuns: RUNS,
+      seed: testSeed,
+      numRuns: WORKFLOWS,
       ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
     });
   },
-  // A workflow takes a few seconds, but more than a minute on an overloaded machine (measured).
-  RUNS * 300_000,
 );

@@ -89,10 +89,7 @@ export function retrySteps(mode: SharedMode = MODE, version = NEWEST_VERSION) {
       ...(models.prices.length > 0 && { prices: { models: models.prices } }),
       ...options.trigger,
     });
-    const id = await flow.publish(
-      atVersion(trigger, options.version ?? version),
-      options.settings,
-    );
+    const id = await flow.publish(atVersion(trigger, options.version ?? version), options.settings);
     const keys = (scope: string) =>
       [...world.witness.counts().keys()].filter((key) => key.startsWith(`${scope}.`));
     const bodies = (name: string, scope = queue) =>

@@ -27,8 +27,11 @@ test.concurrent.each(AGENTS)(
       '503+404': ['tool Helpdesk 2'],
       '503+200,201': [],
     };
-    const found = await stepsFor(Object.keys(cases), queueOf('calls', version), (made) =>
-      agent(made, version),
+    const found = await stepsFor(
+      Object.keys(cases),
+      queueOf('calls', version),
+      (made) => agent(made, version),
+      { trigger: { atToolRateLimit: 'tell_agent' } },
     );
     expect(found).toEqual(Object.values(cases));
   },

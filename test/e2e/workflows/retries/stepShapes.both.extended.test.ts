@@ -277,12 +277,15 @@ test.concurrent('custom data that a kept node has set is there for later nodes',
   const note = core('Note', 'code', 2, {
     jsCode: "$execution.customData.set('order', '7'); return $input.all()",
   });
+  const read = core('Read', 'code', 2, {
+    jsCode: "return [{ order: $execution.customData.get('order') }]",
+  });
   const flow = await worker('custom', (made) => [
     made.append(note),
     mailAndStore(409)(made),
-    made.append(post(made, 'Read', [], "={{ [$execution.customData.get('order')] }}")),
+    made.append(read),
   ]);
-  expect([(await flow.run()).effects.Mail, flow.bodies('Read')]).toEqual([1, ['["7"]']]);
+  expect(await flow.run()).toMatchObject({ result: { order: '7' }, effects: { Mail: 1 } });
 });
 
 test.concurrent('a dead-lettered task that is sent again keeps nothing', async () => {
