@@ -64,7 +64,7 @@ export const FORMS: Pictures = {
     node: trigger('documents', {
       retries: {
         ifRunFails: 'retry',
-        retryFrom: 'failed_node',
+        retryFrom: 'last_write',
         maxAttempts: 5,
         initialBackoffSeconds: 10,
       },
