@@ -25,7 +25,6 @@ describe('with Failed Node, a retry starts at the trigger', () => {
       other_error: handledBy(() => node.stop('Not valid')),
       no_failed_node: handledBy(() => node.stop('HTTP 503')),
       reported: handledBy(() => node.task('Fail', 'fail')),
-      resume_url: (made) => suspend(made, mailAndStore(503)),
     }),
   )('with the reason %s', async (reason, runTask) => {
     expect(await runTask()).toMatchObject({
@@ -50,6 +49,20 @@ describe('with Failed Node, a retry starts at the trigger', () => {
     expect(await flow.hints('Trigger')).toEqual([`This attempt ${text}.`]);
     expect((await cli('task', 'a', '--queue', 'version')).out).toContain(text);
   });
+});
+
+test.concurrent('with Failed Node, a retry starts at the node that sent a resume URL', async () => {
+  const flow = await worker('resume-url', (made) => {
+    made.append(post(made, 'Order'));
+    suspend(made, mailAndStore(503));
+  });
+  const task = await flow.run();
+  expect(task).toMatchObject({
+    state: 'done',
+    starts: ['Send Resume URL'],
+    effects: { Order: 1, Mail: 2 },
+  });
+  expect(task.history.flatMap(({ start }) => start?.reason ?? [])).toEqual(['resume_url']);
 });
 
 test.concurrent.each(['trigger', 'failed_node'])(
