@@ -82,9 +82,14 @@ export function n8nApi(http: N8nHttp): N8nApi {
       },
     );
   const published = async ({ id, versionId }: SavedWorkflow) => {
-    const now = await publication(id);
+    const hasFailed = (one?: PublicationStatus) =>
+      one?.status === 'failed' || one?.status === 'partial';
+    // n8n reads the running publication and the triggers in parallel, so a response can combine the end of this
+    // publication with the failures of the previous one. The next response cannot.
+    const first = await publication(id);
+    const now = hasFailed(first) ? await publication(id) : first;
     if (!now) return true;
-    if (now.status === 'failed' || now.status === 'partial') {
+    if (hasFailed(now)) {
       const errors = now.triggers.map(({ errorMessage }) => errorMessage).filter(Boolean);
       throw new Error(`Activation of workflow ${id} failed: ${errors.join('; ')}`);
     }

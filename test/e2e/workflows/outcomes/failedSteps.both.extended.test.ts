@@ -209,8 +209,9 @@ test.concurrent(
       'throw new Error(`Rejected sk-abcdefghijklmnopqrstuvwx for ${$json.swarm.delivery}`)';
     await (await worker('secrets', (made) => [made.append(code(jsCode)), end(made)])).run('secret');
     const { out } = await cli('task', 'secret');
+    // The token's key ID stays visible, and so can 11 characters of its random signature if that has a hyphen.
     expect(out).toMatch(
-      /"Code" failed, and the workflow continued: Rejected \*{3} for \*{3}\S{0,20} /,
+      /"Code" failed, and the workflow continued: Rejected \*{3} for \*{3}\S{0,28} /,
     );
   },
 );
