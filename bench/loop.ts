@@ -56,7 +56,7 @@ async function runLoop(world: OwnSwarmWorld, side: Side, length: number): Promis
   await untilWithBackoff(`${key} is done`, isDone, LIMIT_MS);
   const writes = world.witness.counts().get(`pass-${key}`);
   if (writes !== length) throw new Error(`${length} passes have made ${writes} writes`);
-  return (await cpuMs()) - before;
+  return Math.round((await cpuMs()) - before);
 }
 
 const median = (values: number[]) =>
@@ -73,8 +73,8 @@ async function measure(world: OwnSwarmWorld, side: Side) {
     say(`${side}: ${short.at(-1)} ms and ${long.at(-1)} ms`);
   }
   return {
-    short_cpu_ms: rounded(median(short), 0),
-    long_cpu_ms: rounded(median(long), 0),
+    short_cpu_ms: median(short),
+    long_cpu_ms: median(long),
     ratio: rounded(median(long) / median(short)),
   };
 }

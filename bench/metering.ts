@@ -33,6 +33,8 @@
 import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 
+import type { INodeType } from 'n8n-workflow';
+
 import { n8nVersion } from '../test/support/process/programs';
 import { runMain } from '../test/support/process/runMain';
 import {
@@ -128,8 +130,10 @@ async function measureAllShapes(modes: readonly Mode[], names: readonly string[]
 async function measureCpuIn(own: OwnSwarmWorld, against: Baseline) {
   if (!beside) return await measureCpu(own, rounds, against);
   const folder = resolve(beside);
-  const versions = `${folder}/dist/nodes/lib/forms/versions.js`;
-  const { CURRENT_VERSION: version } = (await import(versions)) as { CURRENT_VERSION: number };
+  // Unlike the libraries, a node's file has the same path in every release.
+  const file = `${folder}/dist/nodes/AgentSwarmTrigger/AgentSwarmTrigger.node.js`;
+  const { AgentSwarmTrigger } = (await import(file)) as { AgentSwarmTrigger: new () => INodeType };
+  const version = Math.max(...[new AgentSwarmTrigger().description.version].flat());
   return await inWorld(
     'regular',
     (world) => measureCpu(own, rounds, against, { world, version }),
