@@ -1,7 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { Redis } from 'ioredis';
+
 import { type ReceivedCall, signatureOf, startReceiver } from '../../test/support/mocks/receiver';
+import type { RedisServer } from '../../test/support/servers/redis';
 import {
   type Evidence,
   type Finding,
@@ -21,13 +24,20 @@ interface Callback extends ReceivedCall {
 
 export type CallbackReceiver = Awaited<ReturnType<typeof startCallbackReceiver>>;
 
+interface Servers {
+  readonly receiver: CallbackReceiver;
+  readonly redisServer: RedisServer;
+}
+
 /** Percentage of callbacks whose first attempt the receiver rejects with 503. */
 const REFUSED_PERCENT = 10;
 /**
- * Missing callbacks count as lost once no callback has arrived for this long. The wait must outlast both the retry
- * backoff and the lease that a process holds while it sends a callback.
+ * Missing callbacks count as lost once no callback has arrived for this long, unless they await a retry. The wait must
+ * outlast the lease that a process holds while it sends a callback.
  */
 const QUIET_MS = 90_000;
+/** A retry that has not arrived by then is stuck. */
+const MAX_QUIET_MS = 600_000;
 
 const NO_RESULT = 'without the result';
 
@@ -60,6 +70,25 @@ export async function startCallbackReceiver() {
 }
 
 /**
+ * Returns the paths of the refused callbacks that Redis holds for a retry. The backoff is about half the time since the
+ * task ended, so the callback of a duplicate that was handled late can wait for minutes.
+ */
+export async function awaitingRetry({ receiver, redisServer }: Servers): Promise<string[]> {
+  const redis = new Redis(redisServer.url);
+  try {
+    const sets = await redis.keys('*}:callbacks');
+    const entries = await Promise.all(sets.map((set) => redis.zrange(set, 0, -1)));
+    const pending = entries.flat().map((entry) => (JSON.parse(entry) as { to: string }).to);
+    return receiver.callbacks
+      .filter(({ isAccepted }) => !isAccepted)
+      .map(({ path }) => path)
+      .filter((path) => pending.some((to) => to.startsWith(`${receiver.url}${path} `)));
+  } finally {
+    redis.disconnect();
+  }
+}
+
+/**
  * Waits for outstanding callbacks, then checks that each task's callbacks:
  *
  * - report the task's actual outcome
@@ -68,10 +97,8 @@ export async function startCallbackReceiver() {
  *
  * A missing callback, a missing result or a changed `webhook-id` is acceptable only if Redis lost its data.
  */
-export async function checkCallbacks(
-  evidence: Evidence,
-  { callbacks, secret }: CallbackReceiver,
-): Promise<Findings> {
+export async function checkCallbacks(evidence: Evidence, servers: Servers): Promise<Findings> {
+  const { callbacks, secret } = servers.receiver;
   const { tasks, faults, dead } = evidence;
   const seenOf = groupBy(evidence.seen, ({ task }) => task);
   const recipients = tasks.flatMap((task) =>
@@ -85,13 +112,21 @@ export async function checkCallbacks(
         // The callback URL of a duplicate is at risk from the moment the duplicate is sent. The consumer saves the URL
         // in Redis and drops the message, possibly long before the task runs, so Redis then holds the only copy.
         const since = path === callbackPath(task.id, 'second') ? task.sentAt : undefined;
-        const because = faults.find((fault) => forgetsTask(fault, seen, since));
-        return { task: task.id, what: `no callback to ${path}`, because };
+        const because = faults.find(
+          (fault) => forgetsTask(fault, seen, since) || fault.erasedRetries?.includes(path),
+        );
+        const isRefused = callbacks.some((one) => one.path === path);
+        const what = `no ${isRefused ? 'retry of the ' : ''}callback to ${path}`;
+        return { task: task.id, what, because };
       });
   };
   const since = Date.now();
-  const isQuiet = () => Date.now() - Math.max(since, callbacks.at(-1)?.at ?? 0) > QUIET_MS;
-  while (unexplainedOf(findMissing()).length > 0 && !isQuiet()) await delay(500);
+  const mayArrive = async () => {
+    const quietMs = Date.now() - Math.max(since, callbacks.at(-1)?.at ?? 0);
+    if (quietMs <= QUIET_MS) return true;
+    return quietMs <= MAX_QUIET_MS && (await awaitingRetry(servers)).length > 0;
+  };
+  while (unexplainedOf(findMissing()).length > 0 && (await mayArrive())) await delay(500);
 
   const byPath = groupBy(callbacks, ({ path }) => path);
   const wrong: Finding[] = [];

@@ -20,6 +20,8 @@ export interface FaultTime {
   readonly from: number;
   /** When the fault was lifted. */
   readonly until: number;
+  /** The paths of the refused callbacks that awaited a retry when Redis lost its data. */
+  readonly erasedRetries?: readonly string[];
 }
 
 /** An LLM request or side effect that happened again for the same task. */

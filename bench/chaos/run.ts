@@ -1,5 +1,5 @@
 import { rounded } from '../shared/benchmark';
-import { checkCallbacks } from './callbacks';
+import { awaitingRetry, checkCallbacks } from './callbacks';
 import { checkConversations } from './conversations';
 import { faultOf, partsOf, type FaultName, type Spans } from './faults';
 import {
@@ -100,7 +100,8 @@ class Chaos {
     await Promise.all(
       partsOf(fault).map(async (part) => {
         const { mayRepeat, cause } = faultOf(part);
-        const time = { fault, mayRepeat, from: Date.now(), until: Infinity };
+        const erasedRetries = mayRepeat === 'forgotten' ? await awaitingRetry(this.world) : [];
+        const time = { fault, mayRepeat, from: Date.now(), until: Infinity, erasedRetries };
         this.faults.push(time);
         await cause(this.world, this.workflows, spans);
         time.until = Date.now();
@@ -132,7 +133,7 @@ class Chaos {
     const features = senders && {
       tenants: checkTenants(evidence, senders.queues),
       conversations: checkConversations(evidence),
-      callbacks: await checkCallbacks(evidence, world.receiver),
+      callbacks: await checkCallbacks(evidence, world),
     };
     const seconds = Math.round((Date.now() - this.began) / 1000);
     const facts = { options, versions, seconds, planned, seen, repeats, remaining, resumeS };
