@@ -17,8 +17,8 @@ const skipping = () => require('../executions/skipErrorWorkflow') as typeof Skip
 
 /**
  * Makes metering, the reading of errors and the journal follow a task into its sub-workflows, and into its resumed and
- * manually retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution belongs
- * to a task.
+ * manually retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution
+ * belongs to a task.
  */
 export function followTasks(): void {
   onExecutionStart(({ caller, flow, failedCall, beforeFirstNode }) => {

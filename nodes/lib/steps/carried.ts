@@ -79,7 +79,7 @@ export function hiddenErrorsOf(record: ExecutionRecord, step: Step) {
     errors.size > 0 ? errors.get(keyOf(step, item)) : undefined;
 }
 
-/** Reads what a run has left in the record of its execution, which may be a saved record. */
+/** Collects a run's `Carried` state from the data of its execution, which is running or was saved by n8n. */
 export function readCarried(record: ExecutionRecord, run: EndedRun): Carried | undefined {
   const { step, node, items, metadata, runNotes } = run;
   const customData = customDataIn(record);
@@ -139,7 +139,7 @@ function requestsDuring(
 
 const NOT_REPORTED = { isReported: undefined, reportedAt: undefined };
 
-/** Leaves behind what a kept step did when it ran. @param items its output items */
+/** Adds a kept step's `Carried` state to the running execution. @param items its output items */
 export function restoreCarried(
   context: IExecuteFunctions,
   step: Step,

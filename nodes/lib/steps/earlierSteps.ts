@@ -85,7 +85,7 @@ export async function findEarlierSteps(
     const steps = journaled?.fence === saved.fence ? journaled.steps : new StepTree();
     addSavedSteps(steps, saved, workflow);
     const since = all.slice(all.indexOf(previous));
-    // n8n reports a killed worker as an error, and has no record of what its execution did.
+    // If a worker is killed, n8n saves its execution as failed but without its node runs. Ignore such a record.
     if (saved.hasRuns && steps.size > 0)
       return { found: { ...saved, steps, previous, since }, gap };
   }

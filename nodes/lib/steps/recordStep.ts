@@ -122,12 +122,12 @@ export function recordOutcome(
   if (step.parent !== ROOT) journal.complete(step);
 }
 
-/** The output of a finished node has that of its items. */
+/** Removes the item steps of a finished node, because its own output includes theirs. */
 export function dropItems({ attempt }: NodeCall['scope'], { id }: Step): void {
   const { steps } = attempt.journal;
   for (const part of steps.childrenOf(id)) if (part.kind === 'item') steps.drop(part);
 }
 
-/** Reduces an output that is never returned to which of its lists have items. */
+/** Loop Over Items runs in every attempt, so its step records only which outputs had items. */
 const emptied = (output: unknown): unknown =>
   itemListsIn(output)?.map((items) => items.slice(0, 1).map(() => ({ json: {} })));

@@ -105,7 +105,8 @@ async function runAgain(call: StepCall, step: Step, recorded: StepResult): Promi
   if (ending.error !== undefined && !context.continueOnFail())
     return await passOn(call, step, ending, outcome);
   dropItems(scope, step);
-  // A read that finds other records than a finished write has worked on would mix up the two.
+  // If the repeated read returns records with other IDs, keep its old output. A finished write has used the old records,
+  // and later nodes would pair its results with the new ones.
   const isBeforeWrite = step.use === 'redo' && effect !== 'local';
   if (isBeforeWrite && !isSame(call, outcome, recorded, identityOf))
     return returnKept(call, step, recorded);

@@ -98,7 +98,10 @@ async function startLaterAttempt(
   hintOnce(context, `This attempt ${describeStart(start)}.`, start.may_repeat ? 'warning' : 'info');
 }
 
-/** Without its journal a task repeats its writes, so under Last Write it rather fails. Otherwise an error gives undefined. */
+/**
+ * Returns a function that calls Redis and retries during an outage. If that fails, it throws under Last Write, because
+ * running without the journal would repeat writes. Under the other choices it returns undefined.
+ */
 function patientRedis({ withRedis, retryFrom }: AttemptOptions) {
   const isNeeded = retryFrom === 'last_write';
   const limitMs = isNeeded ? REPORT_WAIT_MS : JOURNAL_WAIT_MS;

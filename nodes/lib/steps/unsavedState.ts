@@ -47,7 +47,7 @@ const DISK: Access = {
 
 const PLACES = [STATIC_DATA, SIMPLE_VECTOR_STORE, DISK];
 
-/** Whether a node leaves data in n8n itself and does nothing else, so that it can run again. */
+/** Whether a node writes to one of these places, and may run again. Execute Command can have other effects too. */
 export const onlyLeavesState = (node: INode): boolean =>
   kindOf(node) !== 'executeCommand' && PLACES.some(({ writes }) => writes(node));
 

@@ -32,7 +32,7 @@ export const AFTER_INTERRUPTION = 'after an outage, a limit or a crash';
 
 const ENDED_ITSELF = 'because the workflow ended the attempt itself and may have undone its writes';
 
-/** Returns undefined unless the task waits for a retry or is dead-lettered, and has a journal. */
+/** Reads the kept steps of a retrying or dead-lettered task. Returns undefined in other states, or without a journal. */
 export async function readKeptSteps(
   redis: RedisClient,
   view: Pick<TaskView, 'task' | 'record' | 'report'>,
