@@ -49,7 +49,7 @@ export {
 export { urlIn } from './base/core/values/urls';
 export { adviceOf } from './base/domain/advice';
 export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './base/domain/events';
-export { type ClosedBy, groupSchema } from './base/domain/groups';
+export { type ClosedBy, groupSchema, readJoinKey } from './base/domain/groups';
 export type {
   DeliveryItem,
   FailedTask,
@@ -139,7 +139,14 @@ export {
   withRedisIfFast,
   withRedisOf,
 } from './base/redis/client';
-export { checkToken, readToken } from './base/redis/deliveryToken';
+export {
+  checkToken,
+  handleOf,
+  isDeliveryToken,
+  isHandle,
+  readToken,
+  TEST_TOKEN,
+} from './base/redis/deliveryToken';
 export { readGroupRecord } from './base/redis/groupRecord';
 export { parseQueueId } from './base/redis/keys';
 export { startExecutionSpan } from './base/telemetry/executionSpan';

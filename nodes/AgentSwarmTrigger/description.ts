@@ -26,7 +26,7 @@ export const queueForm = {
   messageFormat: field.choice('Message Format', 'How to read the messages in the queue', {
     choices: {
       task: ['Task', 'JSON with task_id and intent, as sent by Dispatch and Run in Parallel'],
-      any: ['Any', 'Any message from another application. Its body is returned in data.'],
+      any: ['Any', 'Any message from another application. Its body becomes the item.'],
     },
     default: DEFAULTS.message.format,
   }),
@@ -94,14 +94,19 @@ export const triggerForm = {
     default: 'auto',
     show: since('testsWithSamples'),
   }),
-  testJson: field.json('Test JSON', 'Message body of the test task', {
-    show: { testData: ['json'] },
-    default: JSON.stringify(
-      { task_id: 'doc-42', intent: 'summarise', ref: 'pg:documents/42', data: { text: 'Hello' } },
-      null,
-      2,
-    ),
-  }),
+  testJson: field.json(
+    'Test JSON',
+    'The item of the test task, or a whole message with task_id and intent',
+    {
+      show: { testData: ['json'] },
+      default: JSON.stringify(
+        { task_id: 'doc-42', intent: 'summarise', ref: 'pg:documents/42', data: { text: 'Hello' } },
+        null,
+        2,
+      ),
+      newDefault: { since: 'hasNewDefaults', value: JSON.stringify({ text: 'Hello' }, null, 2) },
+    },
+  ),
   options: shownIf(WITH_SECTIONS, field.options({ ...commonOptions, ...meteringOptions })),
   broker: shownIf(WITH_SECTIONS, sections.broker),
   tenants: shownIf(WITH_SECTIONS, sections.tenants),

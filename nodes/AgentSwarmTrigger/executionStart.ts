@@ -27,7 +27,7 @@ import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
 import { obeyStop } from '../lib/executions/stopWatch';
 import { saveTurnsOnce } from '../lib/executions/turnsOnce';
 import { readRedisSettings } from '../lib/forms/credentials';
-import { deliveryOf, liveTokenOf } from '../lib/executions/deliveryFinder';
+import { deliveryOf, liveTokenOf, traceOfDelivery } from '../lib/executions/deliveryFinder';
 import { watchErrors } from '../lib/executions/errors/watch';
 import { onExecutionEnd } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
@@ -50,7 +50,7 @@ import { keepConnections } from '../lib/n8nInternals/otherExecutions/savedExecut
 import { isDetachedCall, requestOutput } from '../lib/n8nInternals/runData/lastOutput';
 import { readNumberField, toMs } from '../lib/forms/parameters';
 import { behaviourOf } from '../lib/forms/versions';
-import { traceOfDelivery } from '../lib/executions/origin';
+import { asTasks, hasMovedColumn, releaseRows } from '../lib/executions/taskRows';
 import { ExecutionMeter } from '../lib/metering/executionMeter';
 import { startMetering } from '../lib/metering/meterExecution';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
@@ -70,7 +70,24 @@ import { readRepeatable, readRetryFrom, waitsForTools } from './stepOptions';
  * @throws ValidationError if a metering setting is invalid
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
-  const items = context.getInputData();
+  const input = context.getInputData();
+  const tasks = asTasks(input);
+  if (input.some(hasMovedColumn)) hintOnce(context, MOVED_COLUMN, 'warning');
+  const held = new Set(await beginTasks(context, tasks));
+  return releaseRows(
+    context,
+    input.filter((_item, at) => held.has(tasks[at] as INodeExecutionData)),
+  );
+}
+
+const MOVED_COLUMN =
+  'The field "swarm" of this item is under swarm.original, because the task fields need that name. It gets its name back in results and new tasks.';
+
+/** @returns those of `items` whose lease is still held */
+async function beginTasks(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): Promise<readonly INodeExecutionData[]> {
   const trigger = context.getNode();
   const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(trigger);
   if (context.getMode() === 'retry' && metersRequests && !isTest(context)) {
@@ -111,7 +128,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   await watchPaidNodes(context, redis, held);
   saveTurnsOnce(context, withSettings, tokensOf(held));
   obeyStop(context, () => Promise.resolve(withSettings));
-  if (held.length > 0) await recordSteps(context, withSettings, retried);
+  if (held.length > 0) await recordSteps(context, items, withSettings, retried);
   return held;
 }
 
@@ -122,10 +139,11 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
  */
 async function recordSteps(
   context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
   withRedis: WithRedis,
   retried: readonly LiveToken[],
 ): Promise<void> {
-  const [items, node] = [context.getInputData(), context.getNode()];
+  const node = context.getNode();
   const [token] = tokensOf(items);
   const retryFrom = readRetryFrom(node);
   if (!token) return;

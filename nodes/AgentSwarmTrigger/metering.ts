@@ -1,9 +1,8 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
 import { type Fields, fieldsIn, readDollars, textIn, ValidationError } from '../../src/internal';
-import { deliveryOf } from '../lib/executions/deliveryFinder';
+import { deliveryOf, traceOfDelivery } from '../lib/executions/deliveryFinder';
 import type { MeteringPlan } from '../lib/executions/meteringPlan';
-import { traceOfDelivery } from '../lib/executions/origin';
 import { field, shownIf } from '../lib/forms/fields';
 import { readFlagField, withoutExpressions } from '../lib/forms/parameters';
 import { budgetTimeZone } from '../lib/forms/timeZone';
@@ -84,7 +83,7 @@ export const meteringOptions = {
 /**
  * Reads the trigger's metering settings for one execution.
  *
- * @param items the execution's input items, to which expressions in Budget may refer
+ * @param items the execution's tasks. Expressions in Budget read the input item with the same index.
  * @returns undefined if metering is off
  * @throws ValidationError naming the invalid field
  */

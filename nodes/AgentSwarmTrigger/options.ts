@@ -7,6 +7,7 @@ import {
   triggerSchema,
 } from '../../src/internal';
 import { field, shownIf } from '../lib/forms/fields';
+import { itemShapeField } from '../lib/forms/itemShape';
 import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
 import { dataSchemaFields } from '../lib/forms/schemas';
@@ -44,7 +45,7 @@ const conversations = field.group('Conversations (Debounce)', {
   ),
   textFrom: field.text(
     'Text Path',
-    'Path of the message text. The texts are joined in data.text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, is still listed in data.messages.',
+    'Path of the message text. The worker gets the joined texts as text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, is still listed in messages.',
     { default: CONVERSATION.textFrom, placeholder: 'e.g. data.message.text' },
   ),
   silenceSeconds: field.number(
@@ -460,6 +461,7 @@ export const commonOptions = {
   conversations,
   dataValidation,
   deduplication,
+  itemShape: itemShapeField,
   rateLimit,
   timeouts,
   storeInput: field.flag(

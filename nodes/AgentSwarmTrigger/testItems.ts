@@ -7,7 +7,9 @@ import type {
 
 import {
   currentTime,
+  type DeliveryItem,
   formatError,
+  isObject,
   MINUTE_MS,
   missingQueueExplainer,
   previewJson,
@@ -22,10 +24,11 @@ import {
   withRedisOf,
 } from '../../src/internal';
 import { describeFutileNodes } from '../lib/executions/futileErrors';
-import { toNodeItems } from '../lib/executions/runHost';
 import { readSampleScope } from '../lib/executions/samples';
+import { releaseRows, toNodeItems } from '../lib/executions/taskRows';
 import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
 import { hintOnce } from '../lib/forms/hints';
+import { type ItemShape, readItemShape } from '../lib/forms/itemShape';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
@@ -50,6 +53,15 @@ const EXAMPLE = {
  * @throws AgentSwarmError if the task is invalid, or Next Queue Message finds no queue
  */
 export async function readTestItems(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
+  const shape = readItemShape(context.getNode());
+  const items = toNodeItems(await readTestTasks(context, shape), shape);
+  return releaseRows(context, items);
+}
+
+async function readTestTasks(
+  context: IExecuteFunctions,
+  shape: ItemShape,
+): Promise<DeliveryItem[]> {
   // Trigger code calls `getNodeParameter` without an item index, but this context requires the index. Wrap the context
   // so that it always uses item 0.
   const form = Object.create(context, {
@@ -67,7 +79,8 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
     warn,
   );
   const json = readTestJson(form);
-  if (json !== undefined) return toNodeItems([previewJson(json, settings, onUnmatched)]);
+  if (json !== undefined)
+    return [previewJson(asMessage(json, shape, settings), settings, onUnmatched)];
   const [broker, redis] = [await readBrokerSettings(form), await readRedisSettings(form)];
   const isAutomatic = isTestDataAutomatic(form);
   if (isAutomatic) {
@@ -75,12 +88,12 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
     const samples = await withRedis(redis, (open) => readSamples(open, scope, settings.topology));
     if (samples) {
       hintOnce(context, describeSamples(samples));
-      return toNodeItems(await previewSamples(samples, redis, settings, onUnmatched));
+      return await previewSamples(samples, redis, settings, onUnmatched);
     }
   }
   const stopped = context.getExecutionCancelSignal() ?? new AbortController().signal;
   try {
-    return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
+    return [await previewMessage(broker, redis, settings, stopped, onUnmatched)];
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
     const explain = missingQueueExplainer(withRedisOf(redis), broker.vhost);
@@ -90,12 +103,19 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
       warn(
         `This item is only an example. For real data, test the Run in Parallel or Dispatch node that sends to this queue, and then test this trigger again. ${explained === error ? missing : formatError(explained)}`,
       );
-      return toNodeItems([previewExample(settings)]);
+      return [previewExample(settings)];
     }
     if (explained !== error) throw explained;
     const problem = `${missing} To test without it, set Test Data to Custom JSON.`;
     throw new RejectedError(error.code, problem, error.hint, { cause: error });
   }
+}
+
+/** Wraps Test JSON in a message, unless it is one. A row may have a column named `task_id` or `intent`. */
+function asMessage(json: unknown, shape: ItemShape, { message }: TriggerSettings): unknown {
+  if (!isObject(json) || message.format === 'any') return json;
+  const found = ['task_id', 'intent'].filter((name) => name in json).length;
+  return found >= (shape === 'task' ? 1 : 2) ? json : { ...EXAMPLE, data: json };
 }
 
 /** Ignores the trigger's Data Schema and Message Format, which describe the user's own tasks. */

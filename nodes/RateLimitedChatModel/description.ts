@@ -64,6 +64,8 @@ const rateLimitedChatModelForm = {
       "Tenant to charge in cost reports, tenant budgets and Max Share per Tenant. Defaults to the task's tenant, or else the item's.",
       {
         default: `=${TENANT_OF_ITEM}`,
+        // A row's column named `tenant` must not take the place of its task's tenant.
+        newDefault: { since: 'hasNewDefaults', value: '' },
       },
     ),
     charsPerToken: field.number(

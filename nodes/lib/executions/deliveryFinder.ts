@@ -3,12 +3,20 @@ import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-wor
 import {
   checkToken,
   type DeliveryToken,
+  firstIn,
+  handleOf,
+  isDeliveryToken,
+  isHandle,
   type LiveToken,
+  perObject,
   readToken,
-  stringIn,
+  readTraceparent,
+  TEST_TOKEN,
   type WithRedis,
 } from '../../../src/internal';
 import { nodeError } from '../forms/errors';
+import { readItemShape } from '../forms/itemShape';
+import { safely } from '../n8nInternals/access/safely';
 import { isTaskTrigger } from '../n8nInternals/access/triggerType';
 import { isTest, isTool } from '../n8nInternals/runningExecution/execution';
 import {
@@ -20,18 +28,25 @@ import {
   type NodeOutput,
   outputOf,
 } from '../n8nInternals/otherExecutions/executionRecord';
+import { nodesOfWorkflow } from '../n8nInternals/runningExecution/workflowNodes';
+import { planOf } from './meteringPlan';
+import { asTasks, asTestTask, flowOf, markOf } from './taskRows';
 
 type StartContext = Pick<IExecuteFunctions, 'getNode' | 'getParentNodes' | 'getExecutionContext'>;
 export type FinderContext = StartContext &
   Pick<IExecuteFunctions, 'getExecutionDataById' | 'getInputData' | 'getMode'> &
-  Pick<IExecuteFunctions, 'getWorkflowDataProxy' | 'isToolExecution'>;
+  Pick<IExecuteFunctions, 'getWorkflowDataProxy' | 'isToolExecution'> &
+  Partial<Pick<IExecuteFunctions, 'getContext'>>;
 
 /** Maps each delivery token to the first item that carries it. */
 type ItemsByDelivery = ReadonlyMap<string, INodeExecutionData>;
 
 /**
- * Determines which task each input item of a node belongs to. A task is identified by its delivery token, which Agent
- * Swarm Trigger outputs as `swarm.delivery`. The items that an execution started with are called its start items.
+ * Determines which task each input item of a node belongs to. A task is identified by its delivery token. An item's
+ * `swarm.delivery`, if it has one, is that token or its handle.
+ *
+ * The items that an execution started with are called its start items. They have the shape of a `DeliveryItem` here,
+ * whatever the trigger has output: see `taskRows.ts`.
  */
 export class DeliveryFinder {
   private readonly items: readonly INodeExecutionData[];
@@ -42,6 +57,7 @@ export class DeliveryFinder {
    */
   private startDeliveries: ItemsByDelivery | undefined;
   private callers: Promise<ItemsByDelivery> | undefined;
+  private marks: Promise<ReadonlyMap<string, string>> | undefined;
 
   constructor(private readonly context: FinderContext) {
     this.items = context.getInputData();
@@ -51,7 +67,7 @@ export class DeliveryFinder {
    * Finds the delivery token for an input item, without guessing. The sources are tried in this order:
    *
    * 1. The Delivery option.
-   * 2. The item's own `swarm.delivery`. This token is accepted only if the execution started with it, because LLM
+   * 2. The item's own `swarm.delivery`. It is accepted only if the execution started with that task, because LLM
    *    output or an external response could contain any token.
    * 3. The trigger item that n8n has paired with this item. Pairing also works after an AI Agent or Code node, and on
    *    an error branch.
@@ -62,11 +78,14 @@ export class DeliveryFinder {
    * @throws NodeOperationError if no source yields a token
    */
   async find(index: number, given: string | undefined): Promise<string> {
-    const delivery = given ?? (await this.named(index));
+    const delivery = given === undefined ? await this.named(index) : await this.given(index, given);
     if (delivery !== undefined) return delivery;
     const callers = [...(await this.ofCallers()).keys()];
     const [only] = callers;
     if (only !== undefined && callers.length === 1) return only;
+    // n8n keeps no record of a test that calls a sub-workflow.
+    if (callers.length === 0 && isTest(this.context) && isCalledByTask(this.context))
+      return TEST_TOKEN;
     const several = callers.length > 1 ? `: the calling execution has ${callers.length} tasks` : '';
     throw nodeError(this.context.getNode(), {
       message: `Delivery is missing, and this item cannot be traced back to a task${several}`,
@@ -119,18 +138,24 @@ export class DeliveryFinder {
   taskOf(index: number): IDataObject | undefined {
     const { all, paired } = this.start();
     const own = this.items[index];
-    const token = deliveryOf(own?.json);
+    const mark = markOf(own?.json);
+    const token = isHandle(mark) ? tokensByMark(this.byDelivery()).get(mark) : mark;
     const named = token === undefined ? undefined : this.byDelivery().get(token);
     const found = named ?? paired(index) ?? (all.length === 1 ? all[0] : undefined);
     return [found, own].find((one) => deliveryOf(one?.json) !== undefined)?.json;
   }
 
+  /** Returns the trace context of an input item's task. A sub-workflow, whose rows lack it, has it in its metering plan. */
+  traceOf(index: number): string | undefined {
+    const [only, other] = planOf(this.context)?.tasks ?? [];
+    return traceOfDelivery(this.taskOf(index)?.swarm) ?? (other ? undefined : only?.traceparent);
+  }
+
   /**
-   * Returns the full task for a delivery token, or undefined if the task is not among the items that this execution
-   * started with.
+   * Returns the full task for a delivery token, or undefined if neither this execution nor its caller started with it.
    */
-  taskNamed(delivery: string): IDataObject | undefined {
-    return this.begunWith().find(
+  async findTask(delivery: string): Promise<IDataObject | undefined> {
+    return [...this.begunWith(), ...(await this.ofCallers()).values()].find(
       ({ json }) =>
         deliveryOf(json) === delivery &&
         typeof json.task_id === 'string' &&
@@ -142,12 +167,30 @@ export class DeliveryFinder {
   private async named(index: number): Promise<string | undefined> {
     const { all, paired } = this.start();
     const items = [this.items[index], paired(index), all.length === 1 ? all[0] : undefined];
-    const found = items.flatMap((item) => deliveryOf(item?.json) ?? []);
+    const found = items.flatMap((item) => markOf(item?.json) ?? []);
     // Accept a delivery token only if the execution started with that token. Manual test runs skip this check, because
     // they may start in the middle of a workflow and they never record a task's outcome.
-    if (found.length === 0 || isTest(this.context)) return found[0];
-    const begun = await this.begun();
-    return found.find((one) => begun.includes(one));
+    if (found.length === 0) return undefined;
+    if (isTest(this.context)) return isHandle(found[0]) ? TEST_TOKEN : found[0];
+    const tokens = await this.byMark();
+    return firstIn(found, (mark) => tokens.get(mark));
+  }
+
+  /** Returns the token for the value of the Delivery option. */
+  private async given(index: number, value: string): Promise<string> {
+    if (!isHandle(value)) return value;
+    const token = isTest(this.context) ? TEST_TOKEN : (await this.byMark()).get(value);
+    if (token !== undefined) return token;
+    throw nodeError(this.context.getNode(), {
+      message: 'Delivery does not name a task of this execution',
+      description:
+        "This swarm.delivery works only in the task's execution and its sub-workflows. To end a task from another workflow, set Output in Agent Swarm Trigger to Task With Data, whose swarm.delivery is a token that works anywhere.",
+      itemIndex: index,
+    });
+  }
+
+  private byMark(): Promise<ReadonlyMap<string, string>> {
+    return (this.marks ??= this.triggerItems().then(tokensByMark));
   }
 
   private start(): NodeOutput {
@@ -162,6 +205,17 @@ export class DeliveryFinder {
     return await (this.callers ??= callerDeliveries(this.context));
   }
 }
+
+/** Maps the token and the handle of each task to its token. */
+const tokensByMark = perObject(
+  (tasks: ItemsByDelivery): ReadonlyMap<string, string> =>
+    new Map(
+      [...tasks.keys()].flatMap((token) => [
+        [token, token],
+        [safely(() => handleOf(token)) ?? token, token],
+      ]),
+    ),
+);
 
 function itemsByDelivery(all: readonly INodeExecutionData[]): ItemsByDelivery {
   const items = new Map<string, INodeExecutionData>();
@@ -182,16 +236,27 @@ function itemsByDelivery(all: readonly INodeExecutionData[]): ItemsByDelivery {
 export function ownDeliveries(context: FinderContext): string[] {
   if (context.getExecutionContext?.()?.parentExecutionId) return [];
   if (!isStartedByTask(context)) return [];
-  const given = deliveriesOf(readStartItems(context).all);
-  const own = deliveriesOf(context.getInputData()).filter((one) => given.includes(one));
-  return own.length === 0 && given.length === 1 ? given : own;
+  const given = itemsByDelivery(readStartItems(context).all);
+  if (given.size === 1) return [...given.keys()];
+  const tokens = tokensByMark(given);
+  const own = context.getInputData().flatMap(({ json }) => tokens.get(markOf(json) ?? '') ?? []);
+  return [...new Set(own)];
 }
 
 /** Returns the `swarm.delivery` token from an item's JSON, without verifying it. */
 export function deliveryOf(json: unknown): string | undefined {
-  const { swarm } = (json ?? {}) as { swarm?: { delivery?: unknown } | null };
-  return stringIn(swarm?.delivery);
+  const mark = markOf(json);
+  return isDeliveryToken(mark) ? mark : undefined;
 }
+
+/** Reads the trace context from the `swarm` field of a trigger item. */
+export function traceOfDelivery(swarm: unknown): string | undefined {
+  return readTraceparent((swarm as { traceparent?: unknown } | undefined)?.traceparent);
+}
+
+/** Returns the start items of a saved execution. */
+export const startTasksOf = (execution: Caller): INodeExecutionData[] =>
+  asTasks(execution.startItems(), execution.flow);
 
 /** Returns the distinct delivery tokens in `items`. */
 function deliveriesOf(items: readonly INodeExecutionData[]): string[] {
@@ -274,10 +339,33 @@ function readStartItems(context: FinderContext): NodeOutput {
     .filter(({ type, disabled }) => START.test(type) && !disabled)
     .map(({ name }) => name);
   for (const name of new Set(trigger === undefined ? before : [trigger, ...before])) {
-    const items = outputOf(proxy, name);
-    if (items) return isUnclear ? { all: items.all, paired: () => undefined } : items;
+    const output = outputOf(proxy, name);
+    if (!output) continue;
+    const all = withTasks(context, name, output.all);
+    if (isUnclear) return { all, paired: () => undefined };
+    const byJson = new Map(output.all.map(({ json }, at) => [json, all[at]]));
+    return {
+      all,
+      paired(index) {
+        const item = output.paired(index);
+        return item && (byJson.get(item.json) ?? item);
+      },
+    };
   }
   return { all: [], paired: () => undefined };
+}
+
+/** @param items the output of the node `name` */
+function withTasks(
+  context: FinderContext,
+  name: string,
+  items: readonly INodeExecutionData[],
+): INodeExecutionData[] {
+  const all = asTasks(items, flowOf(context));
+  const node = isTest(context) && nodesOfWorkflow(context).find((each) => each.name === name);
+  if (!node || !isTaskTrigger(node.type) || readItemShape(node) === 'task') return all;
+  // The trigger does not run in a test with pinned data, or in a test of a later step.
+  return all.map((item) => (deliveryOf(item.json) ? item : asTestTask(item)));
 }
 
 /**
@@ -297,13 +385,16 @@ export function startNode(context: StartContext): Partial<Record<'name' | 'type'
 export const isStartedByTask = (context: StartContext): boolean =>
   isTaskTrigger(startNode(context).type);
 
+const isCalledByTask = (context: StartContext): boolean =>
+  context.getExecutionContext?.()?.parentExecutionId !== undefined && isStartedByTask(context);
+
 /**
  * Returns the trigger items of the execution that called this sub-workflow, read from that execution's saved record. If
  * the caller has no tasks, the search continues up the call chain.
  */
 async function callerDeliveries(context: FinderContext): Promise<ItemsByDelivery> {
   for await (const caller of readCallers(context)) {
-    const found = itemsByDelivery(caller.startItems());
+    const found = itemsByDelivery(startTasksOf(caller));
     if (found.size > 0) return found;
   }
   return new Map();

@@ -30,6 +30,7 @@ import {
 } from '../n8nInternals/runData/passedErrors';
 import { executionKey } from '../n8nInternals/runningExecution/execution';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
+import { asTasks } from './taskRows';
 import { readRecordedError } from './errors/recorded';
 import { callsWorkflow } from './unmetered/paidNodes';
 
@@ -168,7 +169,7 @@ function stepsByDelivery(record: ExecutionRecord): Map<string, FailedStep[]> {
   const errors = new PassedErrors(record, lenient, true);
   const steps = stepsIn(record, errors, errors.starts.length > 1);
   const found = new Map<string, FailedStep[]>();
-  for (const [at, { json }] of errors.starts.entries()) {
+  for (const [at, { json }] of asTasks(errors.starts, flowIn(record)).entries()) {
     const delivery = deliveryOf(json);
     const own = steps.flatMap(({ origins, ...step }) =>
       (origins?.includes(at) ?? true) ? step : [],

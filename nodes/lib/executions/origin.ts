@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type Origin, readTraceparent, sha256 } from '../../../src/internal';
+import { type Origin, sha256 } from '../../../src/internal';
 import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
 import { checkRetry } from '../n8nInternals/checks';
 import { isTest, isTool, retriedExecution } from '../n8nInternals/runningExecution/execution';
@@ -24,12 +24,7 @@ export function readTrace(
   finder: DeliveryFinder,
 ): Read<string | undefined> {
   const given = parameters.text('options.traceparent', 'Traceparent');
-  return (index) => given(index) ?? traceOfDelivery(finder.taskOf(index)?.swarm);
-}
-
-/** Reads the trace context from the `swarm` field of a trigger item. */
-export function traceOfDelivery(swarm: unknown): string | undefined {
-  return readTraceparent((swarm as { traceparent?: unknown } | undefined)?.traceparent);
+  return (index) => given(index) ?? finder.traceOf(index);
 }
 
 /**

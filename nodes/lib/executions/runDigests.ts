@@ -4,6 +4,7 @@ import { sha256 } from '../../../src/internal';
 import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 import { graphOf } from '../n8nInternals/runData/nodeRuns';
 import { workflowSettings } from '../n8nInternals/runningExecution/execution';
+import { asTasks } from './taskRows';
 
 /* An execution that a later attempt may continue stores digests of its workflow and its task, before a node can change them. */
 
@@ -20,7 +21,7 @@ export function storeDigests(context: IExecuteFunctions): void {
     nodes.map(definitionOf),
     connections,
   ];
-  const { swarm: _ofAttempt, ...content } = context.getInputData()[0]?.json ?? {};
+  const { swarm: _ofAttempt, ...content } = asTasks(context.getInputData())[0]?.json ?? {};
   const digests: Digests = {
     workflow: sha256(JSON.stringify(workflow)),
     content: sha256(JSON.stringify(content)),

@@ -1,7 +1,6 @@
-import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
+import type { IRun, ITriggerFunctions } from 'n8n-workflow';
 
 import {
-  type DeliveryItem,
   type ExecutionEnd,
   formatError,
   type RunEnd,
@@ -18,16 +17,19 @@ import { watchPublications } from '../n8nInternals/instance/publication';
 import { checkReadiness, resumeExecution } from '../n8nInternals/resuming/resume';
 import {
   errorsOfWaiting,
+  readCaller,
   readSavedExecution,
-  readStartItems,
   type SavedExecution,
 } from '../n8nInternals/otherExecutions/savedExecution';
+import type { Caller } from '../n8nInternals/otherExecutions/executionRecord';
 import { stopExecution } from '../n8nInternals/otherExecutions/stopExecution';
 import { triggerExecuteCheck } from '../n8nInternals/triggerExecute';
-import { liveTokensIn } from './deliveryFinder';
+import { liveTokensIn, startTasksOf } from './deliveryFinder';
+import { readItemShape } from '../forms/itemShape';
 import { behaviourOf } from '../forms/versions';
 import { readUnmeteredAfterWait } from './unmetered/afterWait';
 import { taskOutputsOf } from './taskOutputs';
+import { toNodeItems } from './taskRows';
 import { endBy, endOf, timedOut, timeOf } from './executionEnd';
 import { failedStepsOf, readUnobservedCalls } from './failedSteps';
 import { keptOf } from './runError';
@@ -43,6 +45,8 @@ const ENGINE_2_DELAY_MS = 10_000;
  */
 export function n8nRuns(context: ITriggerFunctions): RunHost {
   const checkTriggerExecute = triggerExecuteCheck(context);
+  const shape = readItemShape(context.getNode());
+  const readKeys = async (execution: string) => keysOf(await readCaller(context, execution));
   return {
     remote: isQueueMode(),
     reportsStarts: true,
@@ -52,7 +56,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
     },
     async start(items) {
       const done = context.helpers.createDeferredPromise<IRun>();
-      context.emit([toNodeItems(items)], undefined, done);
+      context.emit([toNodeItems(items, shape)], undefined, done);
       try {
         const end = endOf(await done.promise);
         if (end.kind === 'succeeded' && items[0]) checkTriggerExecute(items[0]);
@@ -65,10 +69,10 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
     endOf: (execution) => readExecutionEnd(context, execution),
     async isForeign(execution, key) {
       // A missing record proves nothing, because n8n may have deleted the task's own execution.
-      const items = await readStartItems(context, execution);
-      return items.length > 0 && !keysOf(items).includes(key);
+      const keys = await readKeys(execution);
+      return keys !== undefined && !keys.includes(key);
     },
-    tasksOf: async (execution) => keysOf(await readStartItems(context, execution)),
+    tasksOf: async (execution) => (await readKeys(execution)) ?? [],
     stop: (execution) => stopExecution(context, execution),
     readiness: (waiting) => checkReadiness(context, waiting),
     resume: (waiting) => resumeExecution(context, waiting),
@@ -79,8 +83,11 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   };
 }
 
-const keysOf = (items: readonly INodeExecutionData[]): string[] =>
-  liveTokensIn(items).map(({ key }) => key);
+/** Returns the keys of an execution's tasks, or undefined if its record has no items. */
+function keysOf(execution: Caller | undefined): string[] | undefined {
+  const items = execution ? startTasksOf(execution) : [];
+  return items.length > 0 ? liveTokensIn(items).map(({ key }) => key) : undefined;
+}
 
 /**
  * Stops the trigger after n8n's Engine 2.0 has rejected an execution. The task is not at fault, so it is requeued
@@ -93,14 +100,6 @@ function rejectedByEngine2(context: ITriggerFunctions): RunEnd {
     kind: 'failed',
     error: { name: 'Error', message, refusal: 'closed', retryAfterMs: ENGINE_2_DELAY_MS },
   };
-}
-
-/**
- * Copies task items to plain objects. The originals have getter properties, which would be lost when n8n copies an item
- * to evaluate an expression.
- */
-export function toNodeItems(items: readonly DeliveryItem[]): INodeExecutionData[] {
-  return items.map((item) => ({ json: { ...item, swarm: { ...item.swarm } } }));
 }
 
 /**

@@ -16,6 +16,7 @@ import type { ExecutionRecord } from '../n8nInternals/otherExecutions/executionR
 import { type LastFailure, lastOutputs } from '../n8nInternals/runData/lastOutput';
 import { INVALID_RESULT, refusalsIn } from './refusedResults';
 import { keptOf } from './runError';
+import { asTasks, markOf, withoutAnySwarm } from './taskRows';
 import { flowIn, setWarning } from '../n8nInternals/runData/nodeRuns';
 import { withCauses } from '../n8nInternals/runData/ownErrors';
 
@@ -56,11 +57,16 @@ function readOutputs(
 ): Map<string, TaskOutput | FailedOutput> | undefined {
   const all = lastOutputs(record);
   if (!all) return undefined;
-  const deliveries = all.map(({ start }) => deliveryOf(start.json) ?? '');
+  const tasks = asTasks(
+    all.map(({ start }) => start),
+    flowIn(record),
+  );
+  const deliveries = tasks.map(({ json }) => deliveryOf(json) ?? '');
+  const marks = all.map(({ start }) => markOf(start.json));
   // In a batch, stored payloads are owned by the execution, so all of its tasks may reference them.
   const shared = all.length > 1 ? nameOfRecord(execution, record) : undefined;
   const outputs = new Map<string, TaskOutput | FailedOutput>();
-  for (const [at, { start, items, failure }] of all.entries()) {
+  for (const [at, { items, failure }] of all.entries()) {
     const own = deliveries[at] ?? '';
     const token = liveTokenOf(own);
     if (!token) continue;
@@ -74,11 +80,15 @@ function readOutputs(
       // Tasks sent by release 1.0 carry no list of permissions, so they may read every stored payload that they
       // reference.
       // @compat 1.0.0 data
-      given: token.rights ?? claimsWithin(start.json),
+      given: token.rights ?? claimsWithin(tasks[at]?.json),
       creator: shared ?? creatorOf(token),
       hasStatusUrl: token.client !== undefined,
     };
-    const output = outputOf(items, own, deliveries);
+    const output = outputOf(
+      items,
+      own,
+      marks.filter((mark) => mark !== marks[at]),
+    );
     outputs.set(token.key, output.kind === 'json' ? { ...output, ...access } : output);
   }
   return outputs;
@@ -87,10 +97,11 @@ function readOutputs(
 const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunError =>
   readRecordedError(record, [{ node }, ...withCauses(error, record)]);
 
+/** @param others the `swarm.delivery` of the execution's other tasks */
 function outputOf(
   items: readonly INodeExecutionData[] | undefined,
   own: string,
-  deliveries: readonly string[],
+  others: readonly (string | undefined)[],
 ) {
   const notPaired = { kind: 'omitted', reason: 'not_paired' } as const;
   if (!items) return notPaired;
@@ -98,9 +109,9 @@ function outputOf(
   try {
     const values = items.map(({ json }) => json);
     const text = JSON.stringify(checkDepth('Result', values.length === 1 ? values[0] : values));
-    // If the output contains another task's delivery token, n8n has linked the output item to the wrong task. This
+    // If the output contains another task's `swarm.delivery`, n8n has linked the output item to the wrong task. This
     // happens when a node reorders items without setting `pairedItem`, because n8n then links items by position.
-    if (deliveries.some((one) => one !== own && text.includes(one))) return notPaired;
+    if (others.some((mark) => mark !== undefined && text.includes(mark))) return notPaired;
     const hasFiles = items.some(({ binary = {} }) => Object.keys(binary).length > 0);
     return { kind: 'json', json: withoutDelivery(text, own), hasFiles } as const;
   } catch {
@@ -115,8 +126,5 @@ function outputOf(
  * @param json the serialised result
  */
 export function withoutDelivery(json: string, delivery: string): string {
-  const drop = (name: string, value: unknown) =>
-    name === 'swarm' && deliveryOf({ swarm: value }) !== undefined ? undefined : value;
-  const rest = json.includes('"swarm":') ? JSON.stringify(JSON.parse(json), drop) : json;
-  return rest.replaceAll(delivery, '***');
+  return withoutAnySwarm(json).replaceAll(delivery, '***');
 }

@@ -166,7 +166,13 @@ const SINCE = {
 export const NEW_DEFAULTS = {
   atDailyQuota: { earlier: 'snooze', now: 'hold' },
   atToolRateLimit: { earlier: 'tell_agent', now: 'wait' },
+  /** The default of Payload: Load and Payload: Delete. */
+  claim: {
+    earlier: '={{ $json.claim ?? $json.ref }}',
+    now: '={{ $json.claim ?? $json.swarm?.ref ?? $json.ref }}',
+  },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+  itemShape: { earlier: 'task', now: 'item' },
   /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
   retryFrom: { earlier: 'failed_node', now: 'last_write' },
   runErrorWorkflow: { earlier: 'failed_execution', now: 'dead_letter' },

@@ -10,7 +10,6 @@ import {
 import { DeliveryFinder, isStartedByTask } from '../executions/deliveryFinder';
 import { taskDataIn } from '../executions/errors/recorded';
 import { fatalErrorOf } from '../executions/failExecution';
-import { traceOfDelivery } from '../executions/origin';
 import { hintOnce } from '../forms/hints';
 import { recordOf } from '../n8nInternals/runData/nodeRuns';
 import { parentContext } from '../n8nInternals/runningExecution/subNode';
@@ -140,7 +139,7 @@ export class NodeMeter implements Meter {
 export function traceOfRun(context: MeteredContext, itemIndex: number): string | undefined {
   try {
     const finder = new DeliveryFinder(parentContext(context));
-    return traceOfDelivery(finder.taskOf(itemIndex)?.swarm);
+    return finder.traceOf(itemIndex);
   } catch {
     // The execution has no task, and therefore no trace context.
     return undefined;

@@ -12,7 +12,7 @@ import {
   type StartReason,
   StepTree,
 } from '../../../src/internal';
-import { deliveryOf, liveTokenOf, liveTokensIn } from '../executions/deliveryFinder';
+import { deliveryOf, liveTokenOf, liveTokensIn, startTasksOf } from '../executions/deliveryFinder';
 import { digestsIn } from '../executions/runDigests';
 import { canLookUpExecutions } from '../n8nInternals/checks';
 import { callerIn, flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
@@ -130,7 +130,7 @@ async function readSavedAttempt(
   if (!canLookUpExecutions(context)) return 'missing_internal';
   const record = await readEndedExecution(context, execution, !cutOffBy).catch(() => undefined);
   if (!record?.resultData?.runData) return 'no_record';
-  const items = callerIn('', record).startItems();
+  const items = startTasksOf(callerIn('', record));
   const delivery = deliveryOf(items[0]?.json) ?? '';
   const token = liveTokenOf(delivery);
   if (liveTokensIn(items).length > 1) return 'batch';

@@ -1,6 +1,13 @@
 import { type INode, type INodeExecutionData, jsonStringify } from 'n8n-workflow';
 
-import { type DeliveryItem, type Fields, fieldsIn, sha256 } from '../../../src/internal';
+import {
+  type DeliveryItem,
+  type Fields,
+  fieldsIn,
+  handleOf,
+  perObject,
+  sha256,
+} from '../../../src/internal';
 import { DIAGNOSIS } from '../executions/runError';
 import { nodeError } from '../forms/errors';
 import type { Carried } from './carried';
@@ -35,19 +42,30 @@ function toJson(value: unknown): string {
 
 /** Gives the result the token and the other `swarm` fields of the current attempt. */
 export function decodeResult(text: string, swarm: Swarm): StepResult {
-  if (!text.includes(TOKEN_IN_JSON)) return JSON.parse(text) as StepResult;
+  if (!text.includes(TOKEN_IN_JSON) && !text.includes(handleIn(swarm)))
+    return JSON.parse(text) as StepResult;
   const renew = (_name: string, value: unknown) =>
-    isSwarm(value, swarm) ? { ...fieldsIn(value), ...swarm } : value;
+    isSwarm(value, swarm)
+      ? { ...fieldsIn(value), ...swarm, delivery: fieldsIn(value).delivery }
+      : value;
   return JSON.parse(text.replaceAll(TOKEN_IN_JSON, swarm.delivery), renew) as StepResult;
 }
 
-const isSwarm = (value: unknown, { delivery }: Swarm): boolean =>
-  fieldsIn(value).delivery === delivery && 'last_attempt' in fieldsIn(value);
+/** A row has the task's handle in place of the token. The handle is the same in every attempt. */
+const handleIn = perObject(({ delivery }: Swarm) => handleOf(delivery));
+
+function isSwarm(value: unknown, swarm: Swarm): boolean {
+  const { delivery } = fieldsIn(value);
+  return (
+    (delivery === swarm.delivery || delivery === handleIn(swarm)) &&
+    'last_attempt' in fieldsIn(value)
+  );
+}
 
 /** Hashes a value without what differs between attempts. */
 export function digestOf(value: unknown, swarm: Swarm): string {
   let text = toJson(value) ?? '';
-  if (text.includes(swarm.delivery)) {
+  if (text.includes(swarm.delivery) || text.includes(handleIn(swarm))) {
     const masked = JSON.stringify(JSON.parse(text), (_name, each: unknown) =>
       isSwarm(each, swarm) ? TOKEN : each,
     );

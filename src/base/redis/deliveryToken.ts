@@ -1,4 +1,5 @@
 import { ValidationError } from '../core/errors';
+import { sha256 } from '../core/sha256';
 import { decodeToken, encodeToken } from '../messages/signature';
 import { retryWhileUnavailable, REPORT_WAIT_MS } from '../core/retryWhileUnavailable';
 import type { Lease, DeliveryToken, LiveToken } from '../domain/task';
@@ -32,6 +33,31 @@ export function writeToken(token: LiveToken): string {
 
 /** The delivery token for manual test runs. Outcomes reported with it are validated and shown, but not recorded. */
 export const TEST_TOKEN = encodeToken([WIRE_VERSION, 'test']);
+
+/** Every token starts with this. Base64 encodes `[1,` in whole characters, and the quote that follows in one more. */
+const TOKEN_START = TEST_TOKEN.slice(0, 5);
+
+/** Tells a token from other text at a glance. `readToken` and `checkToken` may still reject it. */
+export const isDeliveryToken = (text: unknown): text is string =>
+  typeof text === 'string' && text.startsWith(TOKEN_START);
+
+const HANDLE_DIGITS = 24;
+const HANDLE = new RegExp(`^task_[0-9a-f]{${HANDLE_DIGITS}}$`);
+
+/**
+ * Returns the public name of a token's task, which is the same in every attempt. A handle only selects one of the tasks
+ * of its own execution, so it is no secret.
+ *
+ * @throws ValidationError when the text is not a token
+ */
+export function handleOf(delivery: string | DeliveryToken): string {
+  const token = typeof delivery === 'string' ? readToken(delivery) : delivery;
+  const task = token.test ? [] : [token.queueId, token.key, token.fingerprint];
+  return `task_${sha256(JSON.stringify(task)).slice(0, HANDLE_DIGITS)}`;
+}
+
+export const isHandle = (text: unknown): text is string =>
+  typeof text === 'string' && HANDLE.test(text);
 
 /**
  * Verifies that a delivery token was signed by a trigger that uses this Redis, because a forged token could end any

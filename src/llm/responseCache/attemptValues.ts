@@ -2,7 +2,7 @@ import { DAY_MS } from '../../base/core/time';
 import type { LiveToken } from '../../base/domain/task';
 import { WIRE_VERSION } from '../../base/domain/names';
 import { encodeToken } from '../../base/messages/signature';
-import { readToken } from '../../base/redis/deliveryToken';
+import { handleOf, readToken } from '../../base/redis/deliveryToken';
 
 /*
  * Masks the values in a prompt that always differ between a task's attempts, such as the attempt number, so that a
@@ -65,6 +65,8 @@ export class AttemptValues {
   hasMaskedTime = false;
   /** The prefix shared by the delivery tokens of all attempts of this task. */
   private readonly tokenPrefix: string;
+  /** What a row has in place of the token. It is the same in all attempts. */
+  private readonly handle: string;
   private readonly startedAt: number;
   private zoneOffset: string | undefined;
 
@@ -77,6 +79,7 @@ export class AttemptValues {
     // Encode the leading fields of the task's delivery token to get its prefix. Drop the last four base64 characters,
     // because in a full token they also depend on the fields that follow.
     this.tokenPrefix = encodeToken([WIRE_VERSION, queueId, key]).slice(0, -4);
+    this.handle = handleOf(attempt.token);
     // The attempt began when its lease was acquired (`fence` is that time in µs). That time comes from the Redis clock,
     // which may run ahead of this host's, so use the execution's start if it is earlier.
     this.startedAt = Math.min(Math.floor(fence / 1000), attempt.startedAt ?? Infinity);
@@ -97,11 +100,8 @@ export class AttemptValues {
       from = index + token.length;
     }
     parts.push(escaped.slice(from));
-    const masked = parts
-      .map((part, at) =>
-        DELIVERY_FIELD.test(parts[at - 1]?.slice(-100) ?? '') ? maskRestOfSwarm(part) : part,
-      )
-      .join(`${MARK}d`);
+    const withoutTokens = maskSwarms(parts).join(`${MARK}d`);
+    const masked = maskSwarms(withoutTokens.split(this.handle)).join(this.handle);
     const { traceparent } = this.attempt;
     if (!traceparent || !escaped.includes(traceparent)) return masked;
     this.identifiers.add(traceparent);
@@ -158,6 +158,12 @@ function* tokensIn(text: string, prefix: string): Generator<{ index: number; tok
     index = text.indexOf(prefix, index + token.length);
   }
 }
+
+/** @param parts a text, split at the values of `swarm.delivery` */
+const maskSwarms = (parts: readonly string[]): string[] =>
+  parts.map((part, at) =>
+    DELIVERY_FIELD.test(parts[at - 1]?.slice(-100) ?? '') ? maskRestOfSwarm(part) : part,
+  );
 
 /**
  * Masks the attempt-specific fields up to the closing brace of a `swarm` object.

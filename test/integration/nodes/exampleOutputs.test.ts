@@ -12,7 +12,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { IDataObject, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
 import { testMonitor } from '../../../nodes/AgentSwarmMonitorTrigger/trigger';
-import { toNodeItems } from '../../../nodes/lib/executions/runHost';
+import { toNodeItems } from '../../../nodes/lib/executions/taskRows';
 import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import { CURRENT_VERSION } from '../../../nodes/lib/forms/versions';
 import { EXAMPLES_FILE, readExamples } from '../../../scripts/docs/nodes/examples';
@@ -130,7 +130,7 @@ describe('the documented example has the fields and types of the real output', (
   test('for the trigger and the basic Task and Cost operations', async () => {
     const task = await startTask('doc-42');
     compare('task/dispatch', task.sent);
-    compare('agentSwarmTrigger', toNodeItems([task.item])[0]?.json);
+    compare('agentSwarmTrigger', toNodeItems([task.item], 'task')[0]?.json);
     await runAndCompare('task/reportProgress', { percent: '40', ...INCLUDE_RESULT }, task.item);
     await runAndCompare('task/extendLease', INCLUDE_RESULT, task.item);
     await finish(task);

@@ -203,7 +203,10 @@ export function chain(
 export const placed = (nodes: readonly Omit<Node, 'id' | 'position'>[]): Node[] =>
   nodes.map((node, index) => ({ ...node, id: `node-${index}`, position: [index * 200, 0] }));
 
-/** Builds an Agent Swarm Trigger node, by default with a prefetch of 20 and an initial retry backoff of one second. */
+/**
+ * Builds an Agent Swarm Trigger node, by default with a prefetch of 20 and an initial retry backoff of one second. It
+ * outputs whole tasks, because most tests identify them by `task_id`. Pass `ROWS` for the node's own default.
+ */
 export function triggerNode(
   credentials: Credentials,
   queue: string,
@@ -213,10 +216,17 @@ export function triggerNode(
     name: 'Trigger',
     type: TRIGGER,
     typeVersion: NEWEST_VERSION,
-    parameters: triggerParameters({ queue, prefetch: 20, ...retrySoon(parameters) }),
+    parameters: triggerParameters({
+      queue,
+      prefetch: 20,
+      itemShape: 'task',
+      ...retrySoon(parameters),
+    }),
     credentials,
   };
 }
+
+export const ROWS = { itemShape: undefined };
 
 /**
  * Builds an HTTP Request node that posts each item to the side-effect server, so that tests can count how often a task

@@ -57,6 +57,8 @@ function pathOf(name: string, typeVersion: number): string[] {
 export function triggerParameters(fields: object, typeVersion = NEWEST_VERSION): INodeParameters {
   const parameters: Values = {};
   for (const [name, value] of flatten(fields)) {
+    // The versions without this option always output whole tasks.
+    if (name === 'itemShape' && !behaviourOf({ typeVersion }).hasGroupedForm) continue;
     const path = pathOf(name, typeVersion);
     path.reduce((at, step) => (at[step] ??= {}) as Values, parameters)[name] = value;
   }

@@ -67,7 +67,13 @@ describe('node version 5', () => {
         ? []
         : [[name, { earlier: earlier[at]?.value, now: value }]],
     );
-    expect(Object.fromEntries(changed)).toEqual(NEW_DEFAULTS);
+    expect(Object.fromEntries(changed)).toEqual({
+      ...NEW_DEFAULTS,
+      // These expressions and samples follow the shape of the trigger's item.
+      groupId: expect.anything(),
+      tenant: { earlier: '={{ $json.tenant }}', now: '' },
+      testJson: expect.anything(),
+    });
   });
 });
 

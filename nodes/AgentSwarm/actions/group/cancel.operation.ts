@@ -19,6 +19,11 @@ export const cancelGroupOperation = passThroughOperation({
       description:
         'The group_id that Task: Fan Out or Run in Parallel returned, or swarm.group in the item of one of its tasks',
       default: '={{ $json.group_id ?? $json.swarm?.group ?? $json.data?.group?.id }}',
+      newDefault: {
+        since: 'hasNewDefaults',
+        value:
+          '={{ $json.group_id ?? $json.swarm?.group ?? ($json.data?.group ?? $json.group)?.id }}',
+      },
     },
     stopExecution: field.flag(
       'Stop Executions',

@@ -7,10 +7,14 @@ import { requireRedis } from '../../credentials';
 
 export const groupIdField = field.text(
   'Group ID',
-  'The group_id that Task: Fan Out or Run in Parallel returned, or data.group.id of a join task',
+  "The group_id that Task: Fan Out or Run in Parallel returned, or the ID of a join task's group",
   {
     required: true,
     default: '={{ $json.group_id ?? $json.data?.group?.id }}',
+    newDefault: {
+      since: 'hasNewDefaults',
+      value: '={{ $json.group_id ?? ($json.data?.group ?? $json.group)?.id }}',
+    },
     toolDefault: fromAi('group_id', 'The ID of the group'),
   },
 );
@@ -33,6 +37,6 @@ export async function requireGroupId(
   throw new ValidationError(
     'Group ID',
     'is empty',
-    'Enter the group_id that Task: Fan Out or Run in Parallel returned.',
+    "Enter the group_id that Task: Fan Out returned, or Run in Parallel with Output set to Reports. In one of the group's tasks, set the trigger's Output to Item and Task Fields.",
   );
 }

@@ -1,13 +1,14 @@
 import { HOUR_MS, payloadSchema } from '../../../../src/internal';
 import { field } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { defaultsOf } from '../../../lib/forms/versions';
 
 export const claimField = field.text(
   'Claim',
   'The reference to the stored payload, as returned by Payload: Store or Task: Dispatch',
   {
     required: true,
-    default: '={{ $json.claim ?? $json.ref }}',
+    ...defaultsOf('claim'),
     toolDefault: fromAi('claim', 'The claim; it begins with claim:'),
   },
 );

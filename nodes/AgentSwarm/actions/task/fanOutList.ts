@@ -14,6 +14,7 @@ import {
   withinStack,
 } from '../../../../src/internal';
 import { deliveryOf } from '../../../lib/executions/deliveryFinder';
+import { withoutSwarm } from '../../../lib/executions/taskRows';
 import { field } from '../../../lib/forms/fields';
 import type { Read } from '../../../lib/forms/parameters';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
@@ -78,7 +79,8 @@ export function planReader(
   const items = context.getInputData();
   return (index) => {
     const json = (items[index]?.json ?? {}) as JsonObject;
-    const content = deliveryOf(json) !== undefined && isObject(json.data) ? json.data : json;
+    const isWrapped = deliveryOf(json) !== undefined && isObject(json.data);
+    const content = (isWrapped ? json.data : withoutSwarm(json)) as JsonObject;
     return json.output ?? json.text ?? entriesOfItem(content, notify);
   };
 }

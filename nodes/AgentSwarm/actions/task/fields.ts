@@ -1,11 +1,12 @@
-import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { isBlank, isObject, MAX_ROUNDS } from '../../../../src/internal';
-import { deliveryOf } from '../../../lib/executions/deliveryFinder';
+import { withoutAnySwarm, withoutSwarm } from '../../../lib/executions/taskRows';
 import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
 import { queueField } from '../../../lib/forms/queueFields';
 import { dataSchemaFields } from '../../../lib/forms/schemas';
 import { behaviourOf } from '../../../lib/forms/versions';
+import { safely } from '../../../lib/n8nInternals/access/safely';
 
 /**
  * Returns the fields that select a task's destination, a queue or an exchange. The arguments are the fields'
@@ -73,7 +74,7 @@ export const taskField = {
   ),
   delivery: field.text(
     'Delivery',
-    'The delivery token of the current task. Only needed if the item cannot be traced back to Agent Swarm Trigger.',
+    'The swarm.delivery of the current task. Only needed if the item cannot be traced back to Agent Swarm Trigger.',
     {
       placeholder: "e.g. {{ $('Agent Swarm Trigger').item.json.swarm.delivery }}",
     },
@@ -107,9 +108,10 @@ export function taskOf({
  * changes with every attempt, so leaving it in would defeat deduplication when a retry sends the same task again.
  */
 export function withoutDelivery(data: unknown): unknown {
-  if (deliveryOf(data) === undefined) return data;
-  const { swarm: _delivery, ...others } = data as IDataObject;
-  return others;
+  const own = withoutSwarm(data);
+  // Rows may also be nested, as after Aggregate. A nested token stays, because a workflow may send it on purpose.
+  const json = safely(() => JSON.stringify(own));
+  return json?.includes('"delivery":"task_') ? JSON.parse(withoutAnySwarm(json)) : own;
 }
 
 /** Returns undefined for `{}`, which is the default of JSON fields and means "not set". */

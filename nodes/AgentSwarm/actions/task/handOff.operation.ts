@@ -70,8 +70,8 @@ export const handOffOperation = taskOperation({
     const traceparent = readTrace(parameters, finder);
     const watchFile = fileWatcher(context, 'Data');
     const stepsOf = await readStepsSoFar(context);
-    return (index, delivery) => {
-      const task = finder.taskNamed(delivery);
+    return async (index, delivery) => {
+      const task = await finder.findTask(delivery);
       if (!task) {
         throw new ValidationError(
           'Delivery',

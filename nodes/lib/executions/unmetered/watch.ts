@@ -33,7 +33,13 @@ import {
   isTest,
 } from '../../n8nInternals/runningExecution/execution';
 import { parentContext } from '../../n8nInternals/runningExecution/subNode';
-import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
+import {
+  deliveryOf,
+  isStartedByTask,
+  liveTokenOf,
+  startNode,
+  startTasksOf,
+} from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
 import { hasCalledUnknownHost, isKeptNode } from '../meteredRuns';
@@ -168,7 +174,7 @@ function startWatch(
   const readTasks = async (): Promise<LiveToken[]> => {
     if (!hasTasks) return [];
     const first = mode === 'integrated' ? await readFirstCaller(main) : callerIn('', record);
-    return tasksIn(items ?? first?.startItems() ?? []);
+    return tasksIn(items ?? (first ? startTasksOf(first) : []));
   };
   const start: WorkflowPart = items
     ? 'observed'

@@ -3,7 +3,6 @@ import { setTimeout } from 'node:timers/promises';
 import type {
   IConnections,
   IExecuteFunctions,
-  INodeExecutionData,
   IRunExecutionData,
   ITriggerFunctions,
   IWorkflowBase,
@@ -19,7 +18,7 @@ import {
   workflowSettings,
 } from '../runningExecution/execution';
 import { readStatus } from './callChain';
-import { callerIn, isRecordOf, MAX_CALLERS } from './executionRecord';
+import { type Caller, callerIn, isRecordOf, MAX_CALLERS } from './executionRecord';
 
 /** The state of an execution that was suspended at a Wait node, as read from n8n's database. */
 export type SavedExecution =
@@ -79,13 +78,13 @@ export async function errorsOfWaiting(
   return errors;
 }
 
-/** The items that an execution started with; none if there is no record. */
-export async function readStartItems(
+/** Reads how an execution has started. Returns undefined if there is no record. */
+export async function readCaller(
   context: ITriggerFunctions,
   execution: string,
-): Promise<INodeExecutionData[]> {
+): Promise<Caller | undefined> {
   const record = await additionalData(context).getRunExecutionData?.(execution);
-  return record ? callerIn(execution, record).startItems() : [];
+  return record && callerIn(execution, record);
 }
 
 /** A task that a node has postponed can start again before its execution has ended. */

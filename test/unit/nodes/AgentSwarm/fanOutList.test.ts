@@ -1,5 +1,6 @@
 import { childrenOfList } from '../../../../nodes/AgentSwarm/actions/task/fanOutList';
 import { behaviourOf } from '../../../../nodes/lib/forms/versions';
+import { tokenFor } from '../../../support/nodes/tasks';
 
 const ALL = { fields: ['tenant', 'priority'], queues: ['other'] };
 const NONE = { fields: [], queues: [] };
@@ -63,7 +64,11 @@ test.each([
     { ref: 'a', priority: 'high' },
     { ref: 'a', data: { priority: 'high' } },
   ],
-  [{ constructor: 'Lotus', swarm: { delivery: 'token' } }, { data: { constructor: 'Lotus' } }],
+  [
+    { constructor: 'Lotus', swarm: { delivery: tokenFor('a') } },
+    { data: { constructor: 'Lotus' } },
+  ],
+  [{ swarm: { delivery: 'express' } }, { data: { swarm: { delivery: 'express' } } }],
   [42, { ref: '42' }],
 ])('the Task List entry %j becomes the task %j', (entry, task) => {
   expect(childrenOfList([entry], form, NONE)).toEqual([{ ...form, ...task }]);

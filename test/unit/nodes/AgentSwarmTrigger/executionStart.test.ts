@@ -11,6 +11,7 @@ import { n8nRuns } from '../../../../nodes/lib/executions/runHost';
 /** Returns an execution's outcome as the trigger sees it. `saved` is the execution's data in n8n's database. */
 const endOf = (saved: object | undefined, settings: IWorkflowSettings) => {
   const context = {
+    getNode: () => ({ typeVersion: 5 }),
     getWorkflowSettings: () => settings,
     additionalData: { getRunExecutionData: () => Promise.resolve(saved as IRunExecutionData) },
   };

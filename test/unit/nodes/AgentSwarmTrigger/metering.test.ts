@@ -7,10 +7,11 @@ import { DOLLAR } from '../../../../src';
 import { triggerParameters } from '../../../support/nodes/nodeParameters';
 
 type Values = Record<string, unknown>;
+import { tokenFor } from '../../../support/nodes/tasks';
 
 const ITEMS = [
-  { json: { tenant: 'acme', limit: 1, swarm: { delivery: 'first' } } },
-  { json: { limit: '0,50 $', swarm: { delivery: 'second' } } },
+  { json: { tenant: 'acme', limit: 1, swarm: { delivery: tokenFor('first') } } },
+  { json: { limit: '0,50 $', swarm: { delivery: tokenFor('second') } } },
 ];
 
 /** Mocks a trigger's context, in which the expression `={{ name }}` evaluates to the item's `name` field. */
@@ -59,8 +60,8 @@ test('leaving Max Output Tokens empty gives the same metering settings as omitti
 
 test('each task in a batch gets a budget evaluated from its own item and named after the workflow', () => {
   expect(planWith({ budget: { maxCostPerTask: '={{ limit }}' } })?.tasks).toMatchObject([
-    { delivery: 'first', tenant: 'acme', budget: { perTask: DOLLAR, name: 'workflow' } },
-    { delivery: 'second', budget: { perTask: DOLLAR / 2, declaredBy: 'Trigger' } },
+    { delivery: tokenFor('first'), tenant: 'acme', budget: { perTask: DOLLAR, name: 'workflow' } },
+    { delivery: tokenFor('second'), budget: { perTask: DOLLAR / 2, declaredBy: 'Trigger' } },
   ]);
 });
 

@@ -5,12 +5,17 @@ import {
   ownDeliveries,
   type FinderContext,
 } from '../../../../../nodes/lib/executions/deliveryFinder';
+import { handleOf, TEST_TOKEN } from '../../../../../src/base/redis/deliveryToken';
+import { releasedRows, taskFor, tokenFor } from '../../../../support/nodes/tasks';
 
 const TRIGGER = 'n8n-nodes-agent-swarm.agentSwarmTrigger';
 
 type Items = INodeExecutionData[];
-const item = (delivery?: unknown): INodeExecutionData => ({
-  json: delivery === undefined ? {} : { task_id: 't', swarm: { delivery: delivery as string } },
+const item = (key?: string | number): INodeExecutionData => ({
+  json:
+    key === undefined
+      ? {}
+      : { task_id: 't', swarm: { delivery: typeof key === 'string' ? tokenFor(key) : key } },
 });
 const nodeBefore = (name: string, type: string, disabled = false) => ({ name, type, disabled });
 
@@ -30,6 +35,8 @@ interface Around {
   /** The input of the agent that calls the node as a tool. */
   readonly ofAgent?: Items;
   readonly records?: Record<string, object>;
+  readonly flow?: object;
+  readonly mode?: 'manual';
 }
 
 /**
@@ -56,9 +63,13 @@ function around(given: Around): { context: FinderContext; read: string[] } {
   };
   const context = {
     getNode: () => ({ id: 'n', name: 'Complete', type: 'x', typeVersion: 1 }) as INode,
-    getMode: () => 'trigger',
+    getMode: () => given.mode ?? 'trigger',
+    workflow: { nodes: { T: { name: 'T', type: TRIGGER, typeVersion: 5, parameters: {} } } },
     getInputData: () => items,
-    runExecutionData: { resultData: { runData } },
+    runExecutionData: {
+      resultData: { runData },
+      executionData: { contextData: { flow: given.flow } },
+    },
     getParentNodes: () => before,
     getWorkflowDataProxy: () => ({ $: outputOf, $input: { all: () => ofAgent ?? items } }),
     isToolExecution: () => ofAgent !== undefined,
@@ -177,7 +188,7 @@ test.each<[title: string, given: Around]>([
   ],
   ['a caller that waited at a Wait node', { parent: '1', records: { 1: SAVED } }],
 ])("an item's delivery token is taken from %s", async (_title, given) => {
-  expect(await find(given)).toBe('right');
+  expect(await find(given)).toBe(tokenFor('right'));
 });
 
 test.each<[title: string, given: Around]>([
@@ -217,7 +228,7 @@ test('the search for delivery tokens loads a parent execution only once, and giv
   const once = around({ items: [item(), item()], before: called, parent: '1', records });
   const finder = new DeliveryFinder(once.context);
   const found = await Promise.all([0, 1].map((index) => finder.find(index, undefined)));
-  expect([found, once.read]).toEqual([['of the caller', 'of the caller'], ['1']]);
+  expect([found, once.read]).toEqual([Array(2).fill(tokenFor('of the caller')), ['1']]);
   const circle = around({ parent: '1', records: { 1: begun([item()], '1') } });
   await expect(new DeliveryFinder(circle.context).find(0, undefined)).rejects.toThrow(
     'cannot be traced back',
@@ -268,18 +279,71 @@ test.each<[title: string, given: Around, deliveries: string[]]>([
 ])(
   "ownDeliveries, which lists an execution's delivery tokens, returns %s",
   (_title, given, deliveries) => {
-    expect(ownDeliveries(around(given).context)).toEqual(deliveries);
+    expect(ownDeliveries(around(given).context)).toEqual(deliveries.map(tokenFor));
   },
 );
 
-test("a delivery token's task is looked up in the trigger's output, not in the node's input item", () => {
-  const task = (task_id: string, delivery: string): INodeExecutionData => ({
-    json: { task_id, intent: 'x', swarm: { delivery } },
+test("a delivery token's task is looked up in the trigger's output, not in the node's input item", async () => {
+  const task = (task_id: string, key: string): INodeExecutionData => ({
+    json: { task_id, intent: 'x', swarm: { delivery: tokenFor(key) } },
   });
-  const named = (given: Around, delivery: string) =>
-    new DeliveryFinder(around(given).context).taskNamed(delivery)?.task_id;
+  const named = async (given: Around, key: string) =>
+    (await new DeliveryFinder(around(given).context).findTask(tokenFor(key)))?.task_id;
   const started = { started: 'T', ran: { T: [task('a', 'A'), task('b', 'B')] }, paired: () => 0 };
-  expect(named({ ...started, items: [task('own', 'A')] }, 'A')).toBe('a');
-  expect(named(started, 'B')).toBe('b');
-  expect(named({ items: [task('own', 'A')] }, 'A')).toBeUndefined();
+  expect(await named({ ...started, items: [task('own', 'A')] }, 'A')).toBe('a');
+  expect(await named(started, 'B')).toBe('b');
+  expect(await named({ items: [task('own', 'A')] }, 'A')).toBeUndefined();
+});
+
+describe('if the trigger outputs rows', () => {
+  const alone = releasedRows([taskFor('right')], 'item');
+  const batch = releasedRows([taskFor('wrong'), taskFor('right')], 'item_and_fields');
+  const after = ({ items, flow }: typeof alone) => ({ started: 'T', ran: { T: items }, flow });
+  const [, second = item()] = batch.items;
+  const savedAtWait = {
+    executionData: { contextData: { flow: alone.flow } },
+    resultData: { runData: { T: [{ source: [], data: { main: [alone.items] } }] } },
+  };
+
+  test.each<[title: string, given: Around, field?: string]>([
+    ['the only row', after(alone)],
+    ['the paired row', { ...after(batch), paired: () => 1 }],
+    ["the item's handle", { ...after(batch), items: [second], paired: () => 0 }],
+    ['a handle in Delivery', { ...after(batch), paired: () => 0 }, handleOf(tokenFor('right'))],
+    ['the row, whatever token a column holds', { ...after(alone), items: [item('forged')] }],
+    ['a caller that has just begun', { parent: '1', records: { 1: begun(alone.emitted) } }],
+    ['a caller that has waited', { parent: '1', records: { 1: savedAtWait } }],
+    [
+      'the handle that a batch has passed to its sub-workflow',
+      { items: [second], parent: '1', records: { 1: begun(batch.emitted) } },
+    ],
+  ])('the token is found through %s', async (_title, given, field) => {
+    expect(await find(given, field)).toBe(tokenFor('right'));
+  });
+
+  test("the handle of another execution's task grants nothing", async () => {
+    await expect(find(after(alone), handleOf(tokenFor('other')))).rejects.toThrow(
+      'Delivery does not name a task of this execution',
+    );
+  });
+
+  test.each<[title: string, given: Around]>([
+    ['pinned data', { started: 'T', ran: { T: alone.items } }],
+    ["the pinned row of a real task's batch", { ...after(batch), flow: {}, items: [second] }],
+    ['a sub-workflow', { started: 'T', parent: '1' }],
+  ])('a test with %s has the test token', async (_title, given) => {
+    expect(await find({ ...given, mode: 'manual' })).toBe(TEST_TOKEN);
+  });
+
+  test('a column swarm.delivery is no task', async () => {
+    const items = [{ json: { swarm: { delivery: 'express' } } }];
+    const finder = new DeliveryFinder(around({ items, mode: 'manual' }).context);
+    expect(await finder.findIfAny(0, undefined)).toBeUndefined();
+  });
+
+  test('ownDeliveries finds the tasks of a batch by their handles', () => {
+    expect(ownDeliveries(around({ ...after(batch), items: [second] }).context)).toEqual([
+      tokenFor('right'),
+    ]);
+  });
 });

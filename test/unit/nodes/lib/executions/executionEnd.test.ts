@@ -29,6 +29,7 @@ const stored = (error: Error): object => Object.assign({}, error, { message: err
 async function rejectedWith(error: Error, more: object = {}) {
   const context = {
     emit: () => undefined,
+    getNode: () => ({ typeVersion: 5 }),
     getMode: () => 'trigger',
     ...more,
     helpers: { createDeferredPromise: () => ({ promise: Promise.reject(error) }) },

@@ -2,6 +2,7 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { n8nRuns } from '../../../../../nodes/lib/executions/runHost';
 import { tokenOf, writeToken } from '../../../../../src/base/redis/deliveryToken';
+import { releasedRows, taskFor } from '../../../../support/nodes/tasks';
 
 const itemOf = (key: string) => ({
   json: { swarm: { delivery: writeToken(tokenOf('queue', { key, fence: 1, since: 1 }, 'f00d')) } },
@@ -9,6 +10,7 @@ const itemOf = (key: string) => ({
 
 test.each([
   ['the task, in a batch', false, [itemOf('other'), itemOf('ours')]],
+  ['the task, as a row', false, releasedRows([taskFor('ours')], 'item').emitted],
   ['another task', true, [itemOf('other')]],
   ['a webhook', true, [{ json: { body: {} } }]],
   ['unknown items, because its record is deleted', false, undefined],
@@ -18,7 +20,10 @@ test.each([
     const record = items && {
       resultData: { runData: { Start: [{ source: [], data: { main: [items] } }] } },
     };
-    const context = { additionalData: { getRunExecutionData: () => Promise.resolve(record) } };
+    const context = {
+      getNode: () => ({ typeVersion: 5 }),
+      additionalData: { getRunExecutionData: () => Promise.resolve(record) },
+    };
     const host = n8nRuns(context as unknown as ITriggerFunctions);
     expect(await host.isForeign?.('17', 'ours')).toBe(isForeign);
   },
