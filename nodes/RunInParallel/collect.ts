@@ -1,3 +1,5 @@
+import type { IDataObject } from 'n8n-workflow';
+
 import {
   type ChildReport,
   getGroup,
@@ -9,6 +11,7 @@ import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { nodeError } from '../lib/forms/errors';
 import { hintOnce } from '../lib/forms/hints';
+import { outputsRows } from '../lib/forms/parallelOutput';
 import { describeEnd } from './failures';
 import { representatives, sourceOf } from './pairing';
 import type { ParallelRun, Plan, SentGroup } from './types';
@@ -19,6 +22,12 @@ export interface EndedChild {
   readonly json: ChildReport & { readonly data: JsonObject | null | undefined };
   /** The indexes of the input items from which the child may have come. */
   readonly from: readonly number[];
+  /** The position of its request among those of its input items. */
+  readonly position: number;
+  /** The input item, or the entry of a task list. */
+  readonly row: IDataObject;
+  /** Whether the result is the output of the worker's last node. */
+  readonly isOutput: boolean;
   readonly verdict: ChildVerdict;
 }
 
@@ -40,13 +49,15 @@ export interface EndedGroup {
  */
 export async function collect(
   { context, values, reach }: ParallelRun,
-  { id, items, peers, children, asked, hasParentTask }: SentGroup,
+  { id, items, peers, children, positions, asked, hasParentTask }: SentGroup,
   plan: Plan | undefined,
 ): Promise<EndedGroup> {
   const withRedis = await requireRedis(context);
-  const results = await readChildren(withRedis, reach, id);
+  const hasRows = outputsRows(context.getNode());
+  const all = await readChildren(withRedis, reach, id);
+  const results = hasRows ? all.filter(({ index }) => positions[index] !== undefined) : all;
   const failed = results.filter(({ state }) => state !== 'done');
-  const { joinWhen, options } = values(items[0] ?? 0);
+  const { joinWhen, childrenFrom, options } = values(items[0] ?? 0);
   if (options.failUnlessAllDone && failed[0]) {
     throw nodeError(context.getNode(), {
       message: `${failed.length} of ${results.length} tasks are not done. The first, ${failed[0].index}, is ${describeEnd(failed[0])}`,
@@ -55,19 +66,29 @@ export async function collect(
   }
   // A retry reuses the tasks that the first attempt sent, so check whether those tasks still match the current input.
   const isSame =
-    results.length === children.length &&
-    (plan?.asked?.some((one) => asked.includes(one)) ?? false);
+    hasRows ||
+    (results.length === children.length &&
+      (plan?.asked?.some((one) => asked.includes(one)) ?? false));
   const data = isSame
-    ? children.map((child) => child.data)
+    ? positions.map((position = 0) => children[position]?.data)
     : await withRedis((redis) => readSentData(redis, id, results.length));
   if (!isSame) hintOnce(context, EARLIER_PLAN, 'warning');
   const group = await withRedis((redis) => getGroup(redis, id));
+  const input = context.getInputData();
   return {
-    children: results.map((result) => ({
-      json: { ...result, data: data[result.index] },
-      from: isSame ? sourceOf(result.index, items) : representatives(context, peers),
-      verdict: verdictOf(result, group.closed_by),
-    })),
+    children: results.map(({ output, ...result }) => {
+      const position = positions[result.index] ?? result.index;
+      const from = isSame ? sourceOf(position, items) : representatives(context, peers);
+      const row = childrenFrom === 'list' ? data[result.index] : input[from[0] ?? 0]?.json;
+      return {
+        json: { ...result, data: data[result.index] },
+        from,
+        position,
+        row: row ?? {},
+        isOutput: output !== undefined,
+        verdict: verdictOf(result, group.closed_by, hasRows && output === 'no_items'),
+      };
+    }),
     hasParentTask,
     waitsForAll: joinWhen === 'all',
     hasEnough: group.closed_by === 'enough',

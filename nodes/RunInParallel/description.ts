@@ -5,6 +5,7 @@ import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/f
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
+import { parallelOutputField } from '../lib/forms/parallelOutput';
 import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
 
 const {
@@ -69,6 +70,7 @@ const shownForm = {
       'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the workflow continues with the others.',
     ),
     maxCostPerSwarm: shownIf(before('hasSections'), maxCostPerSwarm),
+    parallelOutput: parallelOutputField,
     ...shared,
   }),
 };
@@ -90,7 +92,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   group: ['transform'],
   version: CURRENT_VERSION,
   subtitle: '={{ $parameter["queue"] || $parameter["exchange"] }}',
-  description: 'Run items in parallel through a queue, and continue with their results and costs',
+  description: 'Run items in parallel through a queue, and continue with their results',
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],
   outputs: `={{ ${JSON.stringify(versionsWith('hasFailedOutput'))}.includes($nodeVersion) ? ${JSON.stringify(DONE_AND_FAILED)} : ['main'] }}`,

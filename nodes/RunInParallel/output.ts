@@ -1,12 +1,14 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { type GroupOrItems, withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
+import { failIfUnhandled } from '../lib/executions/unhandledFailures';
 import { behaviourOf } from '../lib/forms/versions';
 import { isConnected } from '../lib/n8nInternals/runData/nodeRuns';
 import type { EndedChild, EndedGroup } from './collect';
 import { failedChild, isForErrorOutput } from './failures';
+import { outputsRows } from '../lib/forms/parallelOutput';
 import { itemOf } from './pairing';
-import { failIfUnhandled } from '../lib/executions/unhandledFailures';
+import { failedRow, inRowOrder, resultItems } from './rows';
 
 /** The index of the Failed output. */
 const FAILED = 1;
@@ -31,26 +33,42 @@ function doneAndFailed(
 ): INodeExecutionData[][] {
   const isHandled = isConnected(context, FAILED);
   const hasErrorOutput = context.getNode().onError === 'continueErrorOutput';
+  const groups = withoutItems(parts);
   const done = parts.flatMap((part) => {
     // n8n moves the error items from here to the error output. Retry On Fail notices them only in the first output.
     if (Array.isArray(part)) return hasErrorOutput ? part : [];
-    return itemsOf(part, 'done');
+    return childrenOf(part, 'done').map(reportOf);
   });
+  // Continue When tolerates these failures, so they must not fail the execution.
+  const failuresIn = (group: EndedGroup) =>
+    group.hasEnough && !isHandled ? [] : childrenOf(group, 'failed');
   const failed = parts.flatMap((part) => {
     if (Array.isArray(part)) return hasErrorOutput ? [] : part.map(withMessage);
-    // Continue When tolerates these failures, so they must not fail the execution.
-    return part.hasEnough && !isHandled ? [] : itemsOf(part, 'failed');
+    return failuresIn(part).map(reportOf);
   });
-  const hasParentTask = withoutItems(parts).some((group) => group.hasParentTask);
+  const hasParentTask = groups.some((group) => group.hasParentTask);
   if (!isHandled) failIfUnhandled(context, failed, hasParentTask);
-  return [done, failed];
+  if (!outputsRows(context.getNode())) return [done, failed];
+
+  const errors = parts.flatMap((part) => (Array.isArray(part) ? part : []));
+  const results = inRowOrder(groups.flatMap((group) => childrenOf(group, 'done')));
+  const failures = inRowOrder(groups.flatMap(failuresIn));
+  return [
+    [...results.flatMap(resultItems), ...(hasErrorOutput ? errors : [])],
+    [
+      ...failures.map(({ row, from, verdict }) =>
+        failedRow(context, row, from, verdict.kind === 'failed' ? verdict.message : ''),
+      ),
+      ...(hasErrorOutput ? [] : errors.map((item) => unsentRow(context, item))),
+    ],
+  ];
 }
 
-const itemsOf = ({ children }: EndedGroup, kind: 'done' | 'failed'): INodeExecutionData[] =>
-  children.filter(({ verdict }) => verdict.kind === kind).map(itemOfChild);
+const childrenOf = ({ children }: EndedGroup, kind: 'done' | 'failed'): EndedChild[] =>
+  children.filter(({ verdict }) => verdict.kind === kind);
 
 /** Puts the fields that the next node needs first, because the editor's table shows only a few columns. */
-function itemOfChild({ json, from, verdict }: EndedChild): INodeExecutionData {
+function reportOf({ json, from, verdict }: EndedChild): INodeExecutionData {
   const { result, data, state, reason: _reason, message: _message, ...rest } = json;
   const first =
     verdict.kind === 'failed'
@@ -59,8 +77,17 @@ function itemOfChild({ json, from, verdict }: EndedChild): INodeExecutionData {
   return itemOf({ ...first, state, ...rest }, from);
 }
 
+const messageOf = ({ json }: INodeExecutionData): string =>
+  (json.error as IDataObject).message as string;
+
 /** Gives an error item the `message` that the items of failed tasks have. */
 const withMessage = (item: INodeExecutionData): INodeExecutionData => ({
   ...item,
-  json: { message: (item.json.error as IDataObject).message, ...item.json },
+  json: { message: messageOf(item), ...item.json },
 });
+
+/** Converts the error item of an input item for which the node itself has failed. */
+function unsentRow(context: IExecuteFunctions, item: INodeExecutionData): INodeExecutionData {
+  const [{ item: index }] = item.pairedItem as [{ item: number }];
+  return failedRow(context, context.getInputData()[index]?.json ?? {}, [index], messageOf(item));
+}

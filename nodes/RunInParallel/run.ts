@@ -1,6 +1,7 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  type GroupOrItems,
   mapGroups,
   planGroups,
   type PlannedGroup,
@@ -10,6 +11,7 @@ import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { OperationContext } from '../AgentSwarm/operation';
 import { followResumed } from '../lib/executions/executionEnd';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
+import { outputsRows } from '../lib/forms/parallelOutput';
 import { continueMetering } from '../lib/metering/continueMetering';
 import { checkNode } from '../lib/n8nInternals/checks';
 import { readCallChain } from '../lib/n8nInternals/otherExecutions/callChain';
@@ -72,7 +74,11 @@ async function sendAndCollect(
   if (isTest(context) && !isResumed) {
     planned = await mapGroups(planned, failed, (group: PlannedGroup) => requireWorker(run, group));
   }
-  const groups = await mapGroups(planned, failed, sender(context, guard, hasCaller));
+  const send = sender(context, { guard, hasCaller, matchesRows: outputsRows(context.getNode()) });
+  const parts = await mapGroups(planned, failed, async (group) => ({ sent: await send(group) }));
+  const groups = parts.flatMap<GroupOrItems<SentGroup>>((part) =>
+    Array.isArray(part) ? [part] : part.sent,
+  );
   const sent = withoutItems(groups);
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);

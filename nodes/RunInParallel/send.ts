@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { fanOut, publisherOf, sha256 } from '../../src/internal';
+import { type ChildRequest, fanOut, publisherOf, sha256 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, callSiteOf } from '../lib/executions/origin';
@@ -8,18 +8,36 @@ import { readBrokerSettings } from '../lib/forms/credentials';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 
+interface Sending {
+  readonly guard: StopGuard;
+  readonly hasCaller: boolean;
+  /** Whether each result must belong to one of the current requests, because the node outputs it for that row. */
+  readonly matchesRows: boolean;
+}
+
+/**
+ * Returns a function that sends a planned group. A retry of the parent task finds the group of its earlier attempt
+ * instead. With `matchesRows`, the requests that this group lacks are then sent as another group.
+ */
 export function sender(
   context: IExecuteFunctions,
-  guard: StopGuard,
-  hasCaller: boolean,
-): (group: PlannedGroup) => Promise<SentGroup> {
+  { guard, hasCaller, matchesRows }: Sending,
+): (group: PlannedGroup) => Promise<SentGroup[]> {
   const callSite = callSiteOf(context);
   // Derive the IDs of task groups from the execution rather than from its trigger event, so that a resumed execution
   // computes the same IDs and finds the groups that it has already sent.
   const origin = nameOfExecution(context);
-  return async ({ items, nth, peers, work, children }) => {
-    const content = children.map(({ traceparent: _ofAttempt, ...request }) => request);
-    const asked = [origin.name, sha256(JSON.stringify(content))];
+
+  /** @param wanted the positions of the requests to send */
+  async function send(
+    { items, nth, peers, work, children }: PlannedGroup,
+    wanted: readonly number[],
+    part: number,
+  ): Promise<SentGroup> {
+    const requests = wanted.map((position) => children[position] as ChildRequest);
+    const content = requests.map(({ traceparent: _ofAttempt, ...request }) => request);
+    const sentBy = part === 0 ? origin.name : `${origin.name} ${sha256(wanted.join())}`;
+    const asked = [sentBy, sha256(JSON.stringify(content))];
     // The publisher connects lazily, so a resumed execution with nothing left to send can collect its results while
     // RabbitMQ is down.
     const publisher = publisherOf(await readBrokerSettings(context));
@@ -28,18 +46,47 @@ export function sender(
     const keepsData = hasParentTask && context.getMode() !== 'integrated';
     const isRetried = keepsData && !work.parent?.isLast;
     guard.signal.throwIfAborted();
-    const { group_id: id } = await fanOut(
-      { ...work, publisher, origin, place: `${callSite} ${nth}` },
+    const { group_id: id, positions: matched } = await fanOut(
+      {
+        ...work,
+        count: requests.length,
+        request: (index) => requests[index] as ChildRequest,
+        publisher,
+        origin,
+        place: `${callSite} ${nth}${part === 0 ? '' : ` ${part}`}`,
+      },
       {
         installation: context.getInstanceId(),
         asked,
         keepsData,
+        matchesChildren: matchesRows,
         hasCaller,
         registered: (group) => guard.add(group, isRetried),
       },
     );
-    warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    const positions = matched?.map((at) => (at === undefined ? at : wanted[at])) ?? wanted;
     const { deadlineMs } = work.settings;
-    return { id, items, peers, children, hasParentTask, asked, deadlineMs };
+    return { id, items, peers, children, positions, hasParentTask, asked, deadlineMs };
+  }
+
+  return async (planned) => {
+    const { work, children } = planned;
+    const groups: SentGroup[] = [];
+    let wanted = [...children.keys()];
+    for (let part = 0; wanted.length > 0; part += 1) {
+      const group = await send(planned, wanted, part);
+      const found = new Set(group.positions);
+      const missing = wanted.filter((position) => !found.has(position));
+      // A condition other than All Tasks was decided among the earlier rows, so it holds only for exactly those rows.
+      const isUseful =
+        work.settings.joinWhen === 'all'
+          ? missing.length < wanted.length
+          : missing.length === 0 && !found.has(undefined);
+      if (!isUseful) continue;
+      groups.push(group);
+      wanted = missing;
+    }
+    warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    return groups;
   };
 }

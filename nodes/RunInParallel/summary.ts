@@ -2,6 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { figure, formatCost, nameOfStep, sumUsage } from '../../src/internal';
 import { hintOnce } from '../lib/forms/hints';
+import { outputsRows } from '../lib/forms/parallelOutput';
 import type { EndedGroup } from './collect';
 import type { ChildVerdict } from './verdict';
 
@@ -26,21 +27,31 @@ export function showSummary(context: IExecuteFunctions, groups: readonly EndedGr
   const steps = children.flatMap(({ json, verdict }) =>
     verdict.kind === 'done' && json.failed_steps ? [json.failed_steps] : [],
   );
+  const withoutItems = children.filter(
+    ({ json, verdict }) => verdict.kind === 'done' && json.result === undefined,
+  );
+  const notes = [
+    ...(withoutItems.length > 0 ? [`${figure(withoutItems.length)} with no items`] : []),
+    ...(steps.length > 0 ? [`${figure(steps.length)} with failed steps`] : []),
+  ];
   const summary = [
-    `${figure(count('done'))} done${steps.length > 0 ? ` (${figure(steps.length)} with failed steps)` : ''}`,
+    `${figure(count('done'))} done${notes.length > 0 ? ` (${notes.join(', ')})` : ''}`,
     ...counts.flatMap(([tasks, label]) => (tasks > 0 ? `${figure(tasks)} ${label}` : [])),
     ...(usage ? [formatCost(usage)] : []),
   ];
   hintOnce(context, summary.join(', '), failed + steps.length > 0 ? 'warning' : 'info');
+  const hasRows = outputsRows(context.getNode());
+  const see = (field: string) =>
+    hasRows ? 'to see which, open the dashboard or set Output to Reports' : `see ${field}`;
   if (steps.length > 0) {
     const names = [...new Set(steps.flat().map(nameOfStep))];
     const shown = `${names.slice(0, MAX_NAMES).join(', ')}${names.length > MAX_NAMES ? ' and others' : ''}`;
-    const message = `Results may be incomplete, because ${shown} failed: see failed_steps.`;
+    const message = `Results may be incomplete, because ${shown} failed: ${see('failed_steps')}.`;
     hintOnce(context, message, 'warning');
   }
   const omitted = children.flatMap(({ json }) => json.result_omitted ?? []);
   if (omitted[0]) {
-    const message = `${omitted.length} of ${children.length} results are missing or incomplete: see result_omitted. ${omitted[0].message}`;
+    const message = `${omitted.length} of ${children.length} results are missing or incomplete: ${see('result_omitted')}. ${omitted[0].message}`;
     hintOnce(context, message, 'warning');
   } else if (empty[0]) {
     hintOnce(context, empty[0].message);

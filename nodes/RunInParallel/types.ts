@@ -10,7 +10,10 @@ export interface SentGroup {
   readonly items: readonly number[];
   /** The indexes of all input items that belong to this group's parent task, whether or not they are in this group. */
   readonly peers: readonly number[];
+  /** The requests of `items`. The group may have only some of them. */
   readonly children: readonly ChildRequest[];
+  /** For each of the group's tasks, the position of its request in `children`, if that has it. */
+  readonly positions: readonly (number | undefined)[];
   readonly hasParentTask: boolean;
   /**
    * The sending execution's unique name and a hash of the child tasks' content. A retry compares these with the values

@@ -5,7 +5,7 @@ import type { ChildReport, ClosedBy } from '../../src/internal';
  *
  * | verdict | child |
  * |---|---|
- * | done | has a result |
+ * | done | has a result, or is known to have output no items |
  * | failed | was dead-lettered, canceled or not sent; missed the deadline; is done, but has no result |
  * | unneeded | had not ended when Continue When was met, or could no longer be met |
  */
@@ -19,14 +19,19 @@ const failed = (reason: string, message: string): ChildVerdict => ({
   message,
 });
 
-export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): ChildVerdict {
+/** @param isEmpty whether the child has output no items, and the node outputs items instead of reports */
+export function verdictOf(
+  child: ChildReport,
+  closedBy: ClosedBy | undefined,
+  isEmpty = false,
+): ChildVerdict {
   const { state, late, reason = state, message, result, result_omitted: omitted } = child;
   // A late child stays unneeded even if it has a result by now, so that a retry of the parent gets the same items.
   const isDecidedEarly = closedBy === 'enough' || closedBy === 'hopeless';
   if (isDecidedEarly && (state === 'open' || late)) return { kind: 'unneeded' };
   switch (state) {
     case 'done':
-      if (result !== undefined) return { kind: 'done' };
+      if (result !== undefined || isEmpty) return { kind: 'done' };
       return omitted ? failed(omitted.reason, omitted.message) : failed('no_result', NO_RESULT);
     case 'open':
       return failed('missed_deadline', message ? `${MISSED} ${message}` : MISSED);

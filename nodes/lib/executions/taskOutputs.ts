@@ -66,7 +66,7 @@ function readOutputs(
   // In a batch, stored payloads are owned by the execution, so all of its tasks may reference them.
   const shared = all.length > 1 ? nameOfRecord(execution, record) : undefined;
   const outputs = new Map<string, TaskOutput | FailedOutput>();
-  for (const [at, { items, failure }] of all.entries()) {
+  for (const [at, { items, isDetached, failure }] of all.entries()) {
     const own = deliveries[at] ?? '';
     const token = liveTokenOf(own);
     if (!token) continue;
@@ -74,6 +74,10 @@ function readOutputs(
     const error = refusal?.error ?? (failure && errorOf(failure, record));
     if (error) {
       outputs.set(token.key, { kind: 'failed', error: keptOf(error, execution) });
+      continue;
+    }
+    if (isDetached && items?.length === 0) {
+      outputs.set(token.key, { kind: 'deferred' });
       continue;
     }
     const access = {

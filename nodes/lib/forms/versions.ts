@@ -173,9 +173,11 @@ export const NEW_DEFAULTS = {
   },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
   itemShape: { earlier: 'task', now: 'item' },
+  parallelOutput: { earlier: 'reports', now: 'auto' },
   /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
   retryFrom: { earlier: 'failed_node', now: 'last_write' },
   runErrorWorkflow: { earlier: 'failed_execution', now: 'dead_letter' },
+  webhookHeaders: { earlier: 'send', now: 'omit' },
 } as const satisfies Record<string, ChangedDefault>;
 
 interface ChangedDefault {

@@ -115,6 +115,8 @@ export function stubOf({ result, claims }: StoredResult): ResultStub | undefined
 /** What the last node of a successful execution returned for one task. */
 export type TaskOutput =
   | { readonly kind: 'none' }
+  /** The last node has started a sub-workflow, which may still report a result. */
+  | { readonly kind: 'deferred' }
   | { readonly kind: 'omitted'; readonly reason: 'not_paired' | 'not_json' }
   | {
       readonly kind: 'json';

@@ -231,6 +231,8 @@ const FIELDS = {
   resultSource: text('result_source') as RecordField<'automatic' | 'missing' | undefined>,
   /** The output of the workflow's last node, held here until the task is done and it becomes `result`. */
   output: text('output'),
+  /** Whether an automatic result is absent because the last node returned no items. */
+  hasNoItems: flag('no_items'),
   /** What failed in the execution that completed the task. It may be stored just before the task is done. */
   failedSteps: json<FailedStep[]>('failed_steps'),
   /**

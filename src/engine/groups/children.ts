@@ -32,6 +32,7 @@ import { signerOf } from '../../base/redis/signingKeys';
 import { titleOf } from '../../base/domain/taskTitle';
 import type { GroupDescription } from './description';
 import { GroupProgress } from './progress';
+import { contentOf } from './matchChildren';
 import { hasRoomForData, packData } from './sentData';
 import { indexGroup } from './swarmIndex';
 
@@ -56,6 +57,8 @@ export interface RegisteredChild {
   readonly queue?: string | undefined;
   /** An excerpt of the child's input. It must be hidden from dashboard users with the viewer role. */
   readonly title?: string | undefined;
+  /** See `matchChildren.ts`. Only set if a retry of the parent task would find the group. */
+  readonly content?: string | undefined;
 }
 
 /** Validates a child's request. @throws ValidationError naming the child's index and the invalid field */
@@ -158,7 +161,10 @@ export async function register(
         messages[child.index] = sent;
         return {
           index: child.index,
-          registered: JSON.stringify(registered(child, sent, work.about)),
+          registered: JSON.stringify({
+            ...registered(child, sent, work.about),
+            content: work.keepsData ? contentOf(child) : undefined,
+          } satisfies RegisteredChild),
           message: packMessage(sent),
           data: keepsData ? packData(child, sent) : undefined,
         };

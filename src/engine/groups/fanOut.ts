@@ -32,6 +32,7 @@ import {
 } from './children';
 import { installationId } from './continuation';
 import { describeGroup, type GroupSource } from './description';
+import { matchChildren, type Positions } from './matchChildren';
 import { delegate, type Parent, readParentTask, tenantMark } from './parent';
 
 /*
@@ -118,6 +119,8 @@ export interface Continuation {
   readonly asked: readonly string[];
   /** Whether a retry of the parent task would find this group, and then needs the data of its children. */
   readonly keepsData?: boolean;
+  /** Whether to report `FannedOut.positions`. */
+  readonly matchesChildren?: boolean;
   /** Whether a chat or HTTP request waits for the execution's response. */
   readonly hasCaller?: boolean;
   /** Called when the group exists, before its children are published. */
@@ -128,6 +131,8 @@ export interface FannedOut extends PublishedChildren {
   readonly group_id: string;
   /** True if an earlier fan-out had already registered this group. That registration is kept. */
   readonly known: boolean;
+  /** Set if that fan-out had other requests than this one, and the continuation `matchesChildren`. */
+  readonly positions?: Positions;
 }
 
 /** The group ID of children that a test builds but does not send. */
@@ -240,7 +245,11 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     }
     const { window } = dispatchSettings;
     const published = await publishChildren(redis, publisher, group, messages, window);
-    return { group_id: group, ...published, known: !messages };
+    const positions =
+      !messages && continuation?.matchesChildren
+        ? await matchChildren(redis, group, children, continuation.asked)
+        : undefined;
+    return { group_id: group, ...published, known: !messages, ...(positions && { positions }) };
   });
 }
 

@@ -41,6 +41,8 @@ export interface ChildReport extends ResultReport {
   readonly late?: true;
   readonly reason?: string | undefined;
   readonly message?: string | undefined;
+  /** Set if the result is the output of the last node: `items`, or `no_items` if there is none because that was empty. */
+  readonly output?: 'items' | 'no_items';
   /** What failed in the child, and in the tasks that continued its work, without keeping them from being done. */
   readonly failed_steps?: readonly FailedStep[];
   /** The child's LLM usage at the time it ended. Absent if it made no LLM request. */
@@ -172,10 +174,10 @@ export function unknownGroup(id: string): ValidationError {
 /** @param ended a `ChildCompletion` as JSON, prefixed with `!` if the child ended after the group had closed */
 function parseEnd(
   ended: string | null | undefined,
-): Pick<ChildReport, 'state' | 'late' | 'reason' | 'message' | 'claims' | 'usage'> {
+): Pick<ChildReport, 'state' | 'late' | 'reason' | 'message' | 'claims' | 'usage' | 'output'> {
   if (ended == null) return { state: 'open' };
   const late = ended.startsWith('!');
-  const { end, reason, message, claims, usage } = JSON.parse(
+  const { end, reason, message, claims, usage, source, isEmpty } = JSON.parse(
     late ? ended.slice(1) : ended,
   ) as ChildCompletion;
   return {
@@ -185,5 +187,6 @@ function parseEnd(
     message,
     ...(claims && { claims }),
     ...(usage && { usage }),
+    ...(source === 'automatic' && { output: isEmpty ? 'no_items' : 'items' }),
   };
 }

@@ -35,6 +35,8 @@ export interface ChildCompletion {
   readonly claims?: readonly string[] | undefined;
   /** How the result was obtained. Undefined if the workflow reported it explicitly. */
   readonly source?: 'automatic' | 'missing' | undefined;
+  /** Set if the child has no result because its last node returned no items. */
+  readonly isEmpty?: true | undefined;
   /** The child's LLM usage at the time it ended. */
   readonly usage?: UsageReport | undefined;
   /**
@@ -58,6 +60,7 @@ const END_FIELDS = [
   'error',
   'result',
   'resultSource',
+  'hasNoItems',
   'failedSteps',
   'delegatedTo',
   'usage',
@@ -101,11 +104,10 @@ export class GroupProgress {
       if (record.failedSteps) await this.addSteps(child, task, JSON.stringify(record.failedSteps));
       if (record.delegatedTo === undefined) {
         const { result, claims } = resultOf(record.result);
-        await this.count(
-          child,
-          { end: state, claims, source: record.resultSource, usage, span },
-          result,
-        );
+        const source = record.resultSource;
+        const isEmpty =
+          (source === 'automatic' && result === undefined && record.hasNoItems) || undefined;
+        await this.count(child, { end: state, claims, source, isEmpty, usage, span }, result);
       }
       return;
     }

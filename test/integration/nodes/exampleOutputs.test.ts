@@ -70,7 +70,7 @@ async function run(id: string, parameters: IDataObject, task?: DeliveryItem): Pr
   const [resource, operation] = id.split('/');
   const { items, error } = await n8n.run({
     parameters: { resource, operation, ...parameters },
-    items: task ? toNodeItems([task]) : [{ json: {} }],
+    items: task ? toNodeItems([task], 'task') : [{ json: {} }],
     ...(task ? { between: 'test.replace' } : { startedBy: 'test.webhook' }),
   });
   expect([id, error, items.length > 0]).toEqual([id, undefined, true]);
@@ -130,7 +130,7 @@ describe('the documented example has the fields and types of the real output', (
   test('for the trigger and the basic Task and Cost operations', async () => {
     const task = await startTask('doc-42');
     compare('task/dispatch', task.sent);
-    compare('agentSwarmTrigger', toNodeItems([task.item], 'task')[0]?.json);
+    compare('agentSwarmTrigger', toNodeItems([task.item], 'item')[0]?.json);
     await runAndCompare('task/reportProgress', { percent: '40', ...INCLUDE_RESULT }, task.item);
     await runAndCompare('task/extendLease', INCLUDE_RESULT, task.item);
     await finish(task);
@@ -173,7 +173,7 @@ describe('the documented example has the fields and types of the real output', (
   test('for Run in Parallel', async () => {
     const node: Omit<Task, 'credentials'> = {
       node: 'runInParallel',
-      parameters: { queue },
+      parameters: { queue, options: { parallelOutput: 'reports' } },
       items: [{ json: { text: 'In March, sales rose by a tenth.' } }],
       startedBy: 'test.webhook',
       execution: 'parallel',

@@ -96,7 +96,7 @@ describe('Task: Complete', () => {
 
   it('rejects an invalid delivery token, and completes the other items if the node continues on errors', async () => {
     const { items } = await operations.deliveries(1);
-    const bad = { json: { swarm: { delivery: 'made up' } } };
+    const bad = { json: { swarm: { delivery: 'WzEsImade-up' } } };
     const ran = await complete([bad, ...items], {}, undefined, 'continueRegularOutput');
     expect(ran.items).toMatchObject([
       { json: { error: { field: 'Delivery' } }, pairedItem: { item: 0 } },

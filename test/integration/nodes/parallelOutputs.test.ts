@@ -3,6 +3,7 @@ import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 import { cancelGroup } from '../../../src/engine/tasks/cancel/cancelSwarm';
 import { withRedis } from '../../../src/base/redis/client';
 import type { Task } from '../../support/nodes/nodeRunner';
+import { asReports } from '../../support/nodes/nodeParameters';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, FAILED, report, SUCCEEDED } from '../../support/engine/groups';
 import { until } from '../../support/time/until';
@@ -37,7 +38,7 @@ let executions = 0;
 async function run(names: readonly string[], form: IDataObject = {}, more: Partial<Task> = {}) {
   const task = {
     node: 'runInParallel',
-    parameters: { queue: CHILDREN, ...form },
+    parameters: asReports({ queue: CHILDREN, ...form }, more.typeVersion),
     items: names.map((name) => ({ json: { name } })),
     startedBy: 'test.webhook',
     execution: `execution ${(executions += 1)}`,

@@ -1,5 +1,6 @@
 import { Keys } from '../../../src/base/redis/keys';
 import type { Task } from '../../support/nodes/nodeRunner';
+import { asReports } from '../../support/nodes/nodeParameters';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, report, SUCCEEDED } from '../../support/engine/groups';
 import { eventually } from '../../support/time/until';
@@ -33,7 +34,7 @@ async function suspend(execution: string, more: Partial<Task> = {}) {
   const task = {
     node: 'runInParallel',
     connected: 1,
-    parameters: { queue: CHILDREN, options: { deadlineMinutes: 10 } },
+    parameters: asReports({ queue: CHILDREN, options: { deadlineMinutes: 10 } }, more.typeVersion),
     items: names.map((name) => ({ json: { name, error: 'an ordinary field' } })),
     startedBy: 'test.webhook',
     execution,

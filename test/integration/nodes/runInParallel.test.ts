@@ -1,6 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import type { Task } from '../../support/nodes/nodeRunner';
+import { asReports } from '../../support/nodes/nodeParameters';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { CHILDREN, consumeWith, FAILED, report, SUCCEEDED } from '../../support/engine/groups';
 import { until } from '../../support/time/until';
@@ -30,11 +31,11 @@ beforeAll(async () => {
 async function run(execution: string, names: readonly string[], more: Partial<Task> = {}) {
   const task: Omit<Task, 'credentials'> = {
     node: 'runInParallel',
-    parameters: { queue: CHILDREN },
     items: names.map((name) => ({ json: { name } })),
     startedBy: 'test.webhook',
     execution,
     ...more,
+    parameters: asReports(more.parameters ?? { queue: CHILDREN }, more.typeVersion),
   };
   return await until('The results', async () => {
     const ran = await n8n.run(task);

@@ -68,11 +68,34 @@ const keep = (requests: DispatchRequest[], where: Where = {}) =>
 
 async function testTrigger(queue: string, form: object = {}, where: Where = {}) {
   const hints: string[] = [];
-  const items = await readTestItems(contextOf(where, triggerParameters({ queue, ...form }), hints));
+  const items = await readTestItems(
+    contextOf(where, triggerParameters({ queue, itemShape: 'task', ...form }), hints),
+  );
   return { items: items.map(({ json }) => json), data: items.map(({ json }) => json.data), hints };
 }
 
 const EXAMPLE = [{ text: 'This is an example task.' }];
+
+describe('by default, the test of a trigger outputs the item itself', () => {
+  const BY_DEFAULT = { itemShape: undefined };
+
+  it('for a sample', async () => {
+    await keep(rows('plain'));
+    expect((await testTrigger('plain', BY_DEFAULT)).items).toEqual([{ row: 0 }]);
+  });
+
+  it.each([
+    [
+      { intent: 'buy', data: 1 },
+      { intent: 'buy', data: 1 },
+    ],
+    [{ task_id: 'a', intent: 'b', data: { text: 'Hi' } }, { text: 'Hi' }],
+    [{ task_id: 'a', intent: 'b', ref: 'c' }, { swarm: expect.objectContaining({ ref: 'c' }) }],
+  ])('for the Test JSON %j', async (json, item) => {
+    const form = { ...BY_DEFAULT, testData: 'json', testJson: JSON.stringify(json) };
+    expect((await testTrigger('typed', form)).items).toEqual([item]);
+  });
+});
 
 describe('a sample', () => {
   it.each([

@@ -41,7 +41,11 @@ type Field =
   | 'result'
   | 'result_source'
   | 'output'
+  | 'no_items'
   | 'failed_steps';
+
+/** Whether the last node of the run with this fencing token leaves the result to a sub-workflow, if it outputs nothing. */
+export const isDetached = (fence: number): boolean => (fence + Math.floor(fence / 1000)) % 2 === 1;
 
 /** A task's record, as stored in its Redis hash. */
 export type Hash = Readonly<Partial<Record<Field, string | undefined>>>;
@@ -341,6 +345,14 @@ function brokenInvariants(transition: Transition): string[] {
         after.state !== 'done' ||
         (after.result_source === 'automatic' && (after.result ?? 'none') === before.output),
       'a recorded output is the result from the moment that its task is done',
+    ],
+    [
+      after.result_source !== 'automatic' ||
+        after.result !== undefined ||
+        (runOfSteps
+          ? after.no_items === (isDetached(Number(runOfSteps)) ? '0' : '1')
+          : after.no_items !== undefined),
+      'an empty result says whether its run has output no items',
     ],
     [
       after.state !== 'done' || !runOfSteps || !runOfResult || runOfSteps === runOfResult,

@@ -19,7 +19,7 @@ import { readToken } from '../../../src/base/redis/deliveryToken';
 import type { TaskOutput } from '../../../src/base/domain/result';
 import type { LiveToken } from '../../../src/base/domain/task';
 import type { RedisClient } from '../../../src/base/redis/client';
-import { Invariants, type Hash } from './invariants';
+import { Invariants, type Hash, isDetached } from './invariants';
 import { CONTROLS } from '../shared/operator';
 import { advanceClock, type RealRedis } from '../shared/redis';
 import { QUEUE, SimulatedBroker, type BrokerBackup, type Message } from '../shared/simulatedBroker';
@@ -201,7 +201,8 @@ export class Simulation {
   async recordOutput(run: SimulatedRun, json: string | undefined): Promise<void> {
     const { token } = run;
     run.completed = true;
-    const output: TaskOutput = json === undefined ? { kind: 'none' } : outputOf(json);
+    const output: TaskOutput =
+      json === undefined ? { kind: isDetached(token.fence) ? 'deferred' : 'none' } : outputOf(json);
     const outputs = new Map([[token.key, output]]);
     const failedSteps = new Map([[token.key, stepsOf(run, 2)]]);
     await reportExecutionEnd(this.redis, token, { kind: 'succeeded', outputs, failedSteps });

@@ -65,6 +65,13 @@ export function triggerParameters(fields: object, typeVersion = NEWEST_VERSION):
   return parameters as INodeParameters;
 }
 
+/** Makes Run in Parallel output a report for each task, as its versions before 5 do by default. */
+export function asReports<P extends object>(parameters: P, typeVersion = NEWEST_VERSION): P {
+  if (!behaviourOf({ typeVersion }).hasNewDefaults) return parameters;
+  const { options } = parameters as { options?: object };
+  return { ...parameters, options: { parallelOutput: 'reports', ...options } };
+}
+
 /** Shortens the initial retry backoff to one second, unless `fields` sets it. */
 export const retrySoon = (fields: Values): Values => ({
   initialBackoffSeconds: 1,

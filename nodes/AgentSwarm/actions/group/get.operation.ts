@@ -66,7 +66,9 @@ export const getGroupOperation: Operation = {
         const first = returnAll ? 0 : wholeNumber('Offset', offset, 0);
         const count = returnAll ? Infinity : wholeNumber('Limit', limit, 1);
         const children = await readChildren(withRedis, reach, groupId, { first, count });
-        return children.map((child) => trimForTool(context, child, FOR_AGENTS));
+        return children.map(({ output: _source, ...child }) =>
+          trimForTool(context, child, FOR_AGENTS),
+        );
       };
     }),
 };

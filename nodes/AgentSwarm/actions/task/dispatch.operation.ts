@@ -11,7 +11,6 @@ import {
   type DispatchSettings,
   HOUR_MS,
   isBlank,
-  isObject,
   KnownTasks,
   missingQueueOf,
   RejectedError,
@@ -62,6 +61,7 @@ import {
   maxRoundsOption,
   warnOfLoop,
 } from './fields';
+import { hasDefaultData, withoutWebhookHeaders } from './webhookHeaders';
 
 const BY_CONTENT = { deduplicateBy: ['content'] };
 
@@ -144,11 +144,11 @@ const form = {
   data: {
     ...taskField.data,
     description:
-      'The JSON object that the worker receives as "data". The default leaves out the headers of a Webhook item.',
+      'The JSON object that the worker receives. The default leaves out the headers of a Webhook item.',
     oldWording: {
       before: 'omitsWebhookHeaders' as const,
       description:
-        'The JSON object that the worker receives as "data". After a Webhook node, use {{ $json.body }}, because headers may contain secrets.',
+        'The JSON object that the worker receives. After a Webhook node, use {{ $json.body }}, because headers may contain secrets.',
     },
     toolDefault: fromAi('data', 'What the agent needs to know: a small JSON object', {
       fallback: '{}',
@@ -357,19 +357,6 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       ? toItemResult(context, result)
       : { ok: false, error: mentionSamples(result.error, sampledQueues) },
   );
-}
-
-function hasDefaultData(context: IExecuteFunctions): boolean {
-  const { data } = context.getNode().parameters;
-  return typeof data === 'string' && data.replace(/\s/g, '') === '={{$json}}';
-}
-
-/** Request headers can contain secrets, and they differ between the repeats of one event. */
-function withoutWebhookHeaders(data: unknown): unknown {
-  if (!isObject(data) || !['params', 'query', 'headers'].every((name) => isObject(data[name])))
-    return data;
-  const { headers: _headers, ...others } = data;
-  return others;
 }
 
 /** Reads the first requests by index. Omits an invalid item, which fails when its turn to be sent comes. */

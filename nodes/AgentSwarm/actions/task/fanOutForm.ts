@@ -5,6 +5,7 @@ import { fromAi } from '../../../lib/forms/toolFields';
 import { defaultsOf } from '../../../lib/forms/versions';
 import { listOptions } from './fanOutList';
 import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';
+import { webhookHeadersOption } from './webhookHeaders';
 
 /* The form of Fan Out, most of which Run in Parallel shares. */
 
@@ -86,6 +87,7 @@ export const fanOutOptions = {
   ...listOptions,
   traceparent: taskField.traceparent,
   delivery: taskField.delivery,
+  webhookHeaders: webhookHeadersOption,
 };
 
 export const fanOutForm = {
@@ -101,11 +103,10 @@ export const fanOutForm = {
     },
     default: 'items',
     toolDefault: 'list',
-    hint: 'The worker receives an object as "data", and a string as "data.text"',
   }),
   children: field.json(
     'Task List',
-    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string of up to 2,048 characters becomes the ref.',
+    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string is sent as the field text, and up to 2,048 characters also as the ref.',
     {
       hasOwnReader: true,
       required: true,

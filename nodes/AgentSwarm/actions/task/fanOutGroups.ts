@@ -32,6 +32,7 @@ import { Reach } from '../../reach';
 import { fanOutForm, type fanOutOptions } from './fanOutForm';
 import { childrenOfList, planReader } from './fanOutList';
 import { destinationOf, maxRoundsOf, taskField, taskOf, unlessEmpty } from './fields';
+import { hasDefaultData, withoutWebhookHeaders } from './webhookHeaders';
 
 /* Turns the input items of Fan Out or Run in Parallel into the groups that the node sends. */
 
@@ -190,6 +191,22 @@ async function readBatches(run: GroupRun): Promise<GroupOrItems<Batch>[]> {
   return all;
 }
 
+/** Returns a function that applies the Webhook Headers option to an item's form values. */
+function headerFilter(context: IExecuteFunctions): (item: Values) => Values {
+  if (!hasDefaultData(context)) return (item) => item;
+  const byDefault = defaultOf(context.getNode(), 'webhookHeaders');
+  return (item) => {
+    const { webhookHeaders: chosen } = item.options;
+    const data = withoutWebhookHeaders(item.data);
+    if ((chosen ?? byDefault) === 'omit') return { ...item, data };
+    if (chosen === undefined && data !== item.data) hintOnce(context, SENDS_HEADERS, 'warning');
+    return item;
+  };
+}
+
+const SENDS_HEADERS =
+  "The tasks include the Webhook's request headers, which may contain secrets. To leave them out, set Data to {{ $json.body }}.";
+
 /** Returns a function that reads a batch's group settings, child requests and parent delivery token. */
 function groupReader(run: GroupRun, form: Form) {
   const { context, parameters, values, finder } = run;
@@ -198,8 +215,11 @@ function groupReader(run: GroupRun, form: Form) {
   const watchFile = fileWatcher(context, 'Ref');
   const notify = (message: string) => hintOnce(context, message);
   const plan = planReader(run, notify);
+  const withoutHeaders = headerFilter(context);
   const childrenOf = (items: readonly number[]): ChildRequest[] => {
-    const requests = items.map((index) => childOf(values(index), traceparent(index)));
+    const requests = items.map((index) =>
+      childOf(withoutHeaders(values(index)), traceparent(index)),
+    );
     const [request] = requests;
     if (!isList || !request) return requests;
     const [index = 0] = items;

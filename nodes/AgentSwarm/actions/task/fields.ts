@@ -54,11 +54,7 @@ export const taskField = {
     'Optional reference to input that is stored elsewhere: a row ID, a file, a URL or a payload claim',
     { placeholder: 'e.g. pg:documents/42' },
   ),
-  data: field.json(
-    'Data',
-    'The JSON object that the worker receives as "data". After a Webhook node, use {{ $json.body }}: the headers differ per request and may contain secrets.',
-    { default: '={{ $json }}' },
-  ),
+  data: field.json('Data', 'The JSON object that the worker receives', { default: '={{ $json }}' }),
   priority: field.number(
     'Priority',
     'From 0 to 255. Tasks with 5 or more overtake those without a priority. Before RabbitMQ 4, this requires Prioritize Urgent Tasks in the trigger.',

@@ -1,6 +1,7 @@
 import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
 
 import { type KeyScope, perObject, type SentTask, ValidationError } from '../../../../src/internal';
+import { outputsRows } from '../../../lib/forms/parallelOutput';
 import type { Read } from '../../../lib/forms/parameters';
 import { type AncestorItem, nearestAncestor } from '../../../lib/n8nInternals/runData/itemLineage';
 import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
@@ -60,6 +61,9 @@ export function previousTaskReader(
     const operation = operationOf(node);
     if (operation === 'task.fanOut')
       throw unclear(`"${node.name}" returned a group`, 'Use Group: Get or Group: Cancel.');
+    // A row's column named `key` is not the key of a task.
+    if (operation === 'runInParallel' && outputsRows(node))
+      throw unclear(`"${node.name}" returned items`, 'Set its Output to Reports.');
     if (node.parameters.task === 'delivery')
       throw unclear(`"${node.name}" uses the current task`, REMEDY);
     const isMissing = (json.state ?? json.verdict) === 'unknown';

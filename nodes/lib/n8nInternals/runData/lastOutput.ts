@@ -70,6 +70,8 @@ export interface LastOutput {
   readonly start: INodeExecutionData;
   /** The final output items for the trigger item. Undefined if they cannot be attributed to that item alone. */
   readonly items: readonly INodeExecutionData[] | undefined;
+  /** Whether the last node has started a sub-workflow without waiting for it. */
+  readonly isDetached: boolean;
   /** Set if the final items are nothing but the last node's own errors. */
   readonly failure?: LastFailure | undefined;
 }
@@ -100,7 +102,9 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
         .filter(isOwn)
         .map((item) => ({ run, item })),
     );
-    return { items: all.map(({ item }) => item), failure: failureIn(all, runs, plan, returned) };
+    const isDetached = plan.ignored.some(([node, at]) => at === 0 && node === last[0]?.node);
+    const failure = failureIn(all, runs, plan, returned);
+    return { items: all.map(({ item }) => item), isDetached, failure };
   };
   if (starts.length === 1) {
     const last = runs.filter(({ node }) => node === lastNodeExecuted);
@@ -111,9 +115,9 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
     // The tasks of a batch may take different branches, so each has its own last node.
     const reached = runs.filter((run) => handled.get(run)?.has(own));
     const last = reached.filter(({ node }) => node === reached.at(-1)?.node);
-    const { items, failure } = outputOf(last, (item) => origins.get(item)?.has(own));
+    const { items, ...about } = outputOf(last, (item) => origins.get(item)?.has(own));
     const isPaired = items.every((one) => origins.get(one)?.size === 1);
-    return { start, items: isPaired ? items : undefined, failure };
+    return { start, items: isPaired ? items : undefined, ...about };
   });
 }
 

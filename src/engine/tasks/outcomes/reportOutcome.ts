@@ -205,7 +205,11 @@ export async function reportExecutionEnd(
   } else {
     const output = own && (await prepareOutput(redis, token, own));
     const outcome: TaskOutcome = as === 'ended' ? { kind: as, end } : { kind: as };
-    const details = { output, failedSteps: failedSteps?.get(token.key) };
+    const details = {
+      output,
+      hasNoItems: own?.kind === 'none',
+      failedSteps: failedSteps?.get(token.key),
+    };
     const [reply] = await recordOutcome(redis, token, outcome, details);
     if (output && reply !== 'recorded') await discardResult(redis, token, output);
   }
@@ -251,11 +255,13 @@ export async function recordOutcome(
     deletesResponses,
     isFinal,
     output,
+    hasNoItems,
     failedSteps,
   }: {
     deletesResponses?: boolean;
     isFinal?: boolean | undefined;
     output?: StoredResult | undefined;
+    hasNoItems?: boolean;
     failedSteps?: readonly FailedStep[] | undefined;
   } = {},
 ): Promise<Reply> {
@@ -283,6 +289,7 @@ export async function recordOutcome(
       deletesResponses,
       isFinal,
       output: output && serializeOutput(output),
+      hasNoItems,
       failedSteps: serializeSteps(failedSteps),
     },
   );
@@ -357,6 +364,7 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
     deletesResponses: lua.optional(lua.flag),
     isFinal: lua.optional(lua.flag),
     output: lua.optional(lua.text),
+    hasNoItems: lua.optional(lua.flag),
     failedSteps: lua.optional(lua.text),
   },
   reply: lua.reply<Reply>(),

@@ -108,7 +108,7 @@ export async function prepareOutput(
   task: TaskName,
   output: TaskOutput,
 ): Promise<StoredResult | undefined> {
-  if (output.kind === 'none') return {};
+  if (output.kind === 'none' || output.kind === 'deferred') return {};
   if (output.kind === 'omitted') return omitted(output.reason);
   const { json, hasFiles, hasStatusUrl } = output;
   const bytes = Buffer.byteLength(json);

@@ -22,7 +22,8 @@
 -- ARG.laterResult: the result to store if the task is already complete
 -- ARG.deletesResponses: delete the task's cached LLM responses when the outcome is recorded
 -- ARG.isFinal: the run may not replace this outcome with `complete`
--- ARG.output: the output of a successful execution (`none` for no items; nil if not reported)
+-- ARG.output: the output of a successful execution (`none` for no result; nil if not reported)
+-- ARG.hasNoItems: the output is `none` because the last node returned no items, and not because a result may follow
 -- ARG.failedSteps: the failed steps of a run that completes the task or succeeds (JSON; nil for none)
 -- Reply:
 --   1. `recorded`, `already`, `stale` (the run no longer owns the task), `other` (the key was reused) or
@@ -54,6 +55,10 @@ local function set_completing_run()
   if ARG.failedSteps then redis.call('HSET', KEY.task, 'failed_steps', ARG.failedSteps)
   elseif task.fence ~= ARG.fence then redis.call('HDEL', KEY.task, 'failed_steps') end
 end
+-- A separate field, because release 1.3.0 would take any other value of `output` for a result.
+local function count_items()
+  if ARG.output == 'none' then redis.call('HSET', KEY.task, 'no_items', ARG.hasNoItems and 1 or 0) end
+end
 -- The execution has ended, so unblock its conversation. The trigger does this too, but may have crashed.
 if ARG.outcome == 'ended' and task.occupied and vacate(KEY.task, ARG.fence) then wake_waiters(KEY.task, task) end
 
@@ -76,6 +81,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
       is_taken = redis.call('HSETNX', KEY.task, 'result', ARG.laterResult) == 1
     elseif ARG.output and task.result_source == 'missing' then
       set_automatic_result(KEY.task, ARG.output)
+      count_items()
       set_completing_run()
       is_taken = true
     end
@@ -84,6 +90,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   redis.call('HDEL', KEY.task, 'output')
   if ARG.data ~= '' and ARG.outcome == 'complete' then redis.call('HSET', KEY.task, 'result', ARG.data) end
   if ARG.output then set_automatic_result(KEY.task, ARG.output) end
+  count_items()
   set_completing_run()
   if state == 'running' then
     redis.call('HSET', KEY.task, 'outcome', 'complete')
@@ -112,6 +119,7 @@ redis.call('HSET', KEY.task, 'outcome', ARG.outcome, 'outcome_data', ARG.data)
 -- Delete the cached LLM responses atomically with the outcome, or an immediate retry could still reuse them.
 if ARG.deletesResponses then delete_responses(KEY.task, task) end
 if ARG.output then redis.call('HSET', KEY.task, 'output', ARG.output) end
+count_items()
 if ARG.hasSucceeded and ARG.failedSteps then redis.call('HSET', KEY.task, 'failed_steps', ARG.failedSteps) end
 if ARG.outcome ~= 'ended' then
   mark_not_done(KEY.task, task, (ARG.isFinal and FINAL or '') .. ARG.fence)

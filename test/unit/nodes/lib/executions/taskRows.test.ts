@@ -3,6 +3,7 @@ import { withoutDelivery as asResult } from '../../../../../nodes/lib/executions
 import { asTasks } from '../../../../../nodes/lib/executions/taskRows';
 import { type ItemShape, readItemShape } from '../../../../../nodes/lib/forms/itemShape';
 import { decodeResult, digestOf, encodeResult } from '../../../../../nodes/lib/steps/results';
+import type { JsonObject } from '../../../../../src/base/core/json';
 import type { DeliveryItem } from '../../../../../src/base/domain/host';
 import { handleOf, tokenOf, writeToken } from '../../../../../src/base/redis/deliveryToken';
 import { AttemptValues } from '../../../../../src/llm/responseCache/attemptValues';
@@ -12,7 +13,7 @@ import { releasedRows, taskFor, tokenFor } from '../../../../support/nodes/tasks
 const rowOf = (task: DeliveryItem, shape: ItemShape = 'item') =>
   releasedRows([task], shape).items[0]?.json ?? {};
 
-const ROWS = [
+const ROWS: JsonObject[] = [
   { company: 'Harbour Bakery', notes: null },
   { data: { a: 1 }, ref: 'r', tenant: 't', task_id: 7, intent: 'buy', payload: 'p', result: 1 },
   { swarm: 'bees', hive: 3 },

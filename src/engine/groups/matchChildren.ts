@@ -1,0 +1,60 @@
+import { chunksOf } from '../../base/core/chunks';
+import { getOrInsert } from '../../base/core/maps';
+import { sha256 } from '../../base/core/sha256';
+import type { RedisClient } from '../../base/redis/client';
+import { readGroupRecord } from '../../base/redis/groupRecord';
+import type { Prepared } from '../dispatch/sendTask';
+
+/*
+ * A retry of a parent task finds the group of its earlier attempt, but its rows may have been reordered, edited, added
+ * or removed since. A result must never go to another row, so the children are matched by content.
+ */
+
+/** For each child of a group, the position of its request among the current ones; undefined if that request is gone. */
+export type Positions = readonly (number | undefined)[];
+
+const DIGEST_DIGITS = 20;
+/** Number of children read per Redis command. */
+const PAGE = 500;
+
+/** Identifies a child's content and destination within its group. */
+export const contentOf = ({ request, fingerprint }: Prepared): string =>
+  sha256(`${request.exchange} ${request.routingKey} ${fingerprint}`).slice(0, DIGEST_DIGITS);
+
+/** Pairs equal contents in order, so that each of several identical rows gets one child. */
+export function matchContents(
+  sent: readonly (string | undefined)[],
+  current: readonly string[],
+): Positions {
+  const open = new Map<string | undefined, number[]>();
+  for (const [position, content] of [...current.entries()].reverse())
+    getOrInsert(open, content, () => []).push(position);
+  return sent.map((content) => open.get(content)?.pop());
+}
+
+/**
+ * Matches the children of an existing group with the current requests.
+ *
+ * @param asked see `Continuation.asked`
+ * @returns undefined if the group was sent for exactly these requests
+ */
+export async function matchChildren(
+  redis: RedisClient,
+  group: string,
+  current: readonly Prepared[],
+  asked: readonly string[],
+): Promise<Positions | undefined> {
+  const { total = 0, joinSpec } = await readGroupRecord(redis, group, 'total', 'joinSpec');
+  const isSame = joinSpec?.asked?.some((name) => asked.includes(name));
+  if (isSame && total === current.length) return undefined;
+  const { children } = redis.keys.groupKeys(group);
+  const sent: (string | undefined)[] = [];
+  const indexes = Array.from({ length: total }, (_, index) => String(index));
+  for (const page of chunksOf(indexes, PAGE)) {
+    const stored = await redis.ask((client) => client.hmget(children, ...page));
+    sent.push(
+      ...stored.map((child) => (JSON.parse(child ?? '{}') as { content?: string }).content),
+    );
+  }
+  return matchContents(sent, current.map(contentOf));
+}
