@@ -2,13 +2,11 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
 import { swarmCredentials } from '../lib/forms/credentials';
-import { field, propertiesOf, shownIf } from '../lib/forms/fields';
+import { field, movedToOptions, propertiesOf, shownIf } from '../lib/forms/fields';
 import { queueField } from '../lib/forms/queueFields';
 import { before, CURRENT_VERSION, since } from '../lib/forms/versions';
 import { meteringForm, meteringOptions } from './metering';
-import { commonOptions, consumerOptions, DEFAULTS, sections } from './options';
-
-const ANY = { messageFormat: ['any'] };
+import { commonOptions, consumerOptions, DEFAULTS, messageFields, sections } from './options';
 
 /** The fields that select the queue and determine how its messages are parsed. */
 export const queueForm = {
@@ -23,32 +21,8 @@ export const queueForm = {
     'Maximum number of concurrent tasks. In queue mode, keep it within the total concurrency of your workers.',
     { min: 1, max: 2000, default: DEFAULTS.prefetch },
   ),
-  messageFormat: field.choice('Message Format', 'How to read the messages in the queue', {
-    choices: {
-      task: ['Task', 'JSON with task_id and intent, as sent by Dispatch and Run in Parallel'],
-      any: ['Any', 'Any message from another application. Its body becomes the item.'],
-    },
-    default: DEFAULTS.message.format,
-  }),
-  taskIdFrom: field.text(
-    'Task ID Path',
-    'Path of the task ID, such as data.order.id, headers.id or message_id. Messages with the same ID run one at a time, and an identical repeat is skipped within the Deduplication Window.',
-    {
-      default: DEFAULTS.message.taskIdFrom,
-      placeholder: 'e.g. data.order.id',
-      hint: 'A repeated message with the same ID and content is skipped',
-      show: ANY,
-    },
-  ),
-  intentFrom: field.text(
-    'Intent Path',
-    'Path of the field, header or property that holds the intent. Leave empty to use Intent for all messages.',
-    { placeholder: 'e.g. data.type', show: ANY },
-  ),
-  intent: field.text('Intent', 'Intent of messages that have no value at Intent Path', {
-    default: DEFAULTS.message.intent,
-    show: ANY,
-  }),
+  ...messageFields,
+  messageFormat: movedToOptions(messageFields.messageFormat),
 };
 
 const TEST_SOURCES = {
@@ -74,7 +48,7 @@ const earlierOptions = shownIf(
 const earlierFields = propertiesOf({ testData: earlierTestData, options: earlierOptions });
 
 const WITH_SECTIONS = since('hasSections');
-const { queue, prefetch, ...messageFields } = queueForm;
+const { queue, prefetch, ...mainMessageFields } = queueForm;
 
 export const triggerForm = {
   queue,
@@ -82,7 +56,7 @@ export const triggerForm = {
   budget: meteringForm.budget,
   retries: shownIf(WITH_SECTIONS, sections.retries),
   meterRequests: meteringForm.meterRequests,
-  ...messageFields,
+  ...mainMessageFields,
   testData: field.choice('Test Data', TEST_DATA, {
     choices: {
       auto: [

@@ -11,7 +11,7 @@ import { itemShapeField } from '../lib/forms/itemShape';
 import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
 import { dataSchemaFields } from '../lib/forms/schemas';
-import { defaultsOf, RETRY_FROM_DEFAULTS } from '../lib/forms/versions';
+import { defaultsOf, RETRY_FROM_DEFAULTS, since } from '../lib/forms/versions';
 
 /**
  * The engine's defaults, reused as the form's defaults, so that adding an option group changes nothing until one of its
@@ -156,6 +156,37 @@ const binding = field.group('Exchange Binding', {
     show: { exchangeType: ['headers'] },
   }),
 });
+
+const ANY = { messageFormat: ['any'] };
+
+export const messageFields = {
+  messageFormat: field.choice('Message Format', 'How to read the messages in the queue', {
+    choices: {
+      task: ['Task', 'JSON with task_id and intent, as sent by Dispatch and Run in Parallel'],
+      any: ['Any', 'Any message from another application. Its body becomes the item.'],
+    },
+    default: DEFAULTS.message.format,
+  }),
+  taskIdFrom: field.text(
+    'Task ID Path',
+    'Path of the task ID, such as data.order.id, headers.id or message_id. Messages with the same ID run one at a time, and an identical repeat is skipped within the Deduplication Window.',
+    {
+      default: DEFAULTS.message.taskIdFrom,
+      placeholder: 'e.g. data.order.id',
+      hint: 'A repeated message with the same ID and content is skipped',
+      show: ANY,
+    },
+  ),
+  intentFrom: field.text(
+    'Intent Path',
+    'Path of the field, header or property that holds the intent. Leave empty to use Intent for all messages.',
+    { placeholder: 'e.g. data.type', show: ANY },
+  ),
+  intent: field.text('Intent', 'Intent of messages that have no value at Intent Path', {
+    default: DEFAULTS.message.intent,
+    show: ANY,
+  }),
+};
 
 const RESERVING = { mode: ['reserve'] };
 
@@ -462,6 +493,7 @@ export const commonOptions = {
   dataValidation,
   deduplication,
   itemShape: itemShapeField,
+  messages: field.group('Message Format', messageFields, { show: since('hasShortForms') }),
   rateLimit,
   timeouts,
   storeInput: field.flag(

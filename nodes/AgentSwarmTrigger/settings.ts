@@ -51,7 +51,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
       deadQueue: take('deadQueue', nameIn),
     },
     message: {
-      format: take('messageFormat'),
+      format: take('messageFormat', unlessBlank),
       taskIdFrom: take('taskIdFrom', readPath),
       intentFrom: take('intentFrom', readPath),
       intent: take('intent', unlessBlank),

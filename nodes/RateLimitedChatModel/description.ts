@@ -2,25 +2,27 @@ import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
 import { swarmCredentials } from '../lib/forms/credentials';
-import { field, propertiesOf } from '../lib/forms/fields';
+import { field, movedToOptions, propertiesOf, shownIf } from '../lib/forms/fields';
 import { limitsField, rateLimitField } from '../lib/forms/rateLimitFields';
-import { CURRENT_VERSION } from '../lib/forms/versions';
+import { CURRENT_VERSION, since } from '../lib/forms/versions';
 import { budgetField } from '../lib/metering/budgetFields';
 import { pricesField } from '../lib/metering/priceFields';
 import { DEFAULTS, inRange } from '../lib/metering/settings';
 import { TENANT_OF_ITEM } from '../lib/metering/tenant';
+
+const rateLimit = {
+  ...rateLimitField,
+  // If the name is left empty, one rate limit is used per provider, model and API key.
+  required: false,
+  hint: 'Leave empty to use one rate limit per model and API key',
+};
 
 const rateLimitedChatModelForm = {
   wiring: field.notice(
     "Connect this node between an agent or chain and its chat model. It follows the provider's rate limits without further settings.",
     '',
   ),
-  rateLimit: {
-    ...rateLimitField,
-    // If the name is left empty, one rate limit is used per provider, model and API key.
-    required: false,
-    hint: 'Leave empty to use one rate limit per model and API key',
-  },
+  rateLimit: movedToOptions(rateLimit),
   ifFull: field.choice(
     'When Rate Limit Is Reached',
     'What to do with an LLM request while the rate limit has no capacity',
@@ -49,6 +51,7 @@ const rateLimitedChatModelForm = {
   ),
   options: field.options({
     prices: pricesField,
+    rateLimit: shownIf(since('hasShortForms'), rateLimit),
     reuseAnswers: field.flag(
       'Reuse Responses',
       'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis, normally until the task ends. Requests that serve several tasks are not cached.',
@@ -82,7 +85,8 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   icon: { light: 'file:rateLimitedChatModel.svg', dark: 'file:rateLimitedChatModel.dark.svg' },
   group: ['transform'],
   version: CURRENT_VERSION,
-  subtitle: '={{ ($parameter["rateLimit"]?.value ?? $parameter["rateLimit"]) || "Automatic" }}',
+  subtitle:
+    '={{ [$parameter["options"]?.rateLimit, $parameter["rateLimit"]].map((name) => name?.value ?? name).find((name) => name) || "Automatic" }}',
   description: 'Adds shared rate limits, budgets and cost tracking to any chat model',
   defaults: { name: 'Rate-Limited Chat Model' },
   // Use the wide pane, because the default width truncates budget and price labels and hides the unit at their end.

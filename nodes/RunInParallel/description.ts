@@ -1,7 +1,12 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOutForm';
+import {
+  contentOptions,
+  fanOutForm,
+  fanOutOptions,
+  REPEATS,
+} from '../AgentSwarm/actions/task/fanOutForm';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
@@ -55,10 +60,9 @@ const shownForm = {
   },
   destination,
   exchange,
-  repeatNotice: field.notice(REPEATS, ''),
+  repeatNotice: field.notice(REPEATS, '', { show: before('hasShortForms') }),
   options: field.options({
-    intent,
-    ref: { ...ref, displayOptions: { show: { '/childrenFrom': ['items'] } } },
+    ...contentOptions,
     deadlineMinutes: {
       ...deadlineMinutes,
       description:
@@ -91,7 +95,8 @@ export const runInParallelDescription: INodeTypeDescription = {
   icon: { light: 'file:runInParallel.svg', dark: 'file:runInParallel.dark.svg' },
   group: ['transform'],
   version: CURRENT_VERSION,
-  subtitle: '={{ $parameter["queue"] || $parameter["exchange"] }}',
+  subtitle:
+    '={{ $parameter["queue"] || $parameter["exchange"] || $parameter["options"]?.exchange }}',
   description: 'Run items in parallel through a queue, and continue with their results',
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],

@@ -9,6 +9,7 @@ import {
   workflowsConsuming,
 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
+import { destinationOf } from '../AgentSwarm/actions/task/fields';
 import { nodeError } from '../lib/forms/errors';
 import { hintOnce } from '../lib/forms/hints';
 import { behaviourOf } from '../lib/forms/versions';
@@ -19,8 +20,7 @@ import type { ParallelRun } from './types';
 
 /** Returns the queue of a group, or undefined if an exchange routes its tasks. */
 function queueOf({ values }: ParallelRun, items: readonly number[]): string | undefined {
-  const { queue, destination } = values(items[0] ?? 0);
-  return destination === 'queue' ? queue : undefined;
+  return destinationOf(values(items[0] ?? 0)).queue;
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { INodeProperties } from 'n8n-workflow';
+import type { IDisplayOptions, INodeProperties } from 'n8n-workflow';
 import type { z } from 'zod/v4';
 
 import { readFlag, readSettings } from '../../../src/internal';
@@ -19,6 +19,8 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * not save a value that equals it.
    */
   readonly newDefault?: NewDefault | readonly NewDefault[];
+  /** Hides a field with a `newDefault` in the node versions before a difference. */
+  readonly addedIn?: Difference;
   /**
    * Overrides `description` or `hint` in older node versions. `before` names a change in `versions.ts`, and the versions
    * before that change show this text.
@@ -27,6 +29,13 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
     INodeProperties,
     'description' | 'hint'
   >;
+  /** Replaces `displayOptions` in the node versions that have a difference. */
+  readonly newDisplay?: {
+    readonly since: Difference;
+    readonly displayOptions: IDisplayOptions;
+  };
+  /** Set by `movedToOptions`. */
+  readonly isMoved?: true;
   /** If set, `readFields` skips this field, because the operation reads it separately. */
   readonly hasOwnReader?: true;
 };
@@ -38,7 +47,16 @@ interface NewDefault {
 
 /** An n8n node property, plus this package's metadata for building and reading forms. */
 export type Property = INodeProperties &
-  Pick<Field, 'toolDefault' | 'newDefault' | 'oldWording' | 'hasOwnReader'>;
+  Pick<
+    Field,
+    | 'toolDefault'
+    | 'newDefault'
+    | 'addedIn'
+    | 'oldWording'
+    | 'newDisplay'
+    | 'isMoved'
+    | 'hasOwnReader'
+  >;
 
 /** Fields by name, in display order. */
 export type Form = Readonly<Record<string, Field>>;
@@ -52,11 +70,27 @@ export function propertiesOf(form: Form): Property[] {
 }
 
 /**
- * Turns a field with a `newDefault` or an `oldWording` into several fields, of which each node version shows one. The
+ * Turns a field with a `newDefault`, an `oldWording` or a `newDisplay` into several fields, of which each node version shows one. The
  * oldest field comes first, because the legacy forms copy the wording of the first.
  */
-export function splitByVersion({ newDefault, oldWording, ...field }: Property): Property[] {
-  if (newDefault && oldWording) throw new Error(`Define "${field.name}" once for each version`);
+export function splitByVersion({
+  newDefault,
+  oldWording,
+  newDisplay,
+  addedIn,
+  isMoved,
+  ...field
+}: Property): Property[] {
+  if (isMoved) return withMovedField(field);
+  if ([newDefault, oldWording, newDisplay].filter(Boolean).length > 1)
+    throw new Error(`Define "${field.name}" once for each version`);
+  if (newDisplay) {
+    const { displayOptions } = newDisplay;
+    return [
+      shownIf(before(newDisplay.since), field),
+      shownIf(since(newDisplay.since), { ...field, displayOptions }),
+    ];
+  }
   if (oldWording) {
     const { before: difference, ...wording } = oldWording;
     return [
@@ -67,7 +101,7 @@ export function splitByVersion({ newDefault, oldWording, ...field }: Property): 
   const changes = [newDefault ?? []].flat();
   if (changes.length === 0) return [field];
   return [undefined, ...changes].map((change, at) => {
-    const versions = between(change?.since, changes[at]?.since);
+    const versions = between(change ? change.since : addedIn, changes[at]?.since);
     return shownIf(versions, change ? { ...field, default: change.value } : field);
   });
 }
@@ -208,6 +242,32 @@ export function shownIf<F extends Omit<INodeProperties, 'name'>>(show: Shown, fi
     ...field,
     displayOptions: { ...displayOptions, show: { ...show, ...displayOptions?.show } },
   };
+}
+
+/** The condition that a field has a value. */
+export const IS_SET = [{ _cnd: { exists: true } }] as const satisfies Shown[string];
+
+/** Marks a main field that a node with `hasShortForms` offers under Options instead: see `withMovedField`. */
+export const movedToOptions = <F extends Field>(field: F): F => ({ ...field, isMoved: true });
+
+/**
+ * Shows a moved field only if a workflow's JSON sets it, for example after its version was raised by hand. n8n would
+ * silently drop the value of a field that is not shown.
+ *
+ * n8n reads a value only through a field whose conditions already hold, so an invisible twin must come first. A field
+ * that an LLM fills in stays a main field of the tool.
+ */
+function withMovedField({ toolDefault, ...field }: Property): Property[] {
+  const { displayName, name } = field;
+  const isShort = { ...since('hasShortForms'), ...(toolDefault && { '@tool': [false] }) };
+  const twin = { displayName, name, type: 'hidden', default: '' } as const;
+  const ofTool = { ...since('hasShortForms'), '@tool': [true] };
+  return [
+    shownIf(before('hasShortForms'), { ...field, ...(toolDefault && { toolDefault }) }),
+    shownIf(isShort, twin),
+    shownIf({ ...isShort, [name]: [...IS_SET] }, field),
+    ...(toolDefault ? [shownIf(ofTool, { ...field, default: toolDefault })] : []),
+  ];
 }
 
 /**

@@ -2,7 +2,7 @@ import type { INode } from 'n8n-workflow';
 
 import { ownValueAt, ValidationError } from '../../../src/internal';
 import { field } from './fields';
-import { defaultOf, defaultsOf, since } from './versions';
+import { defaultOf, defaultsOf } from './versions';
 
 export const parallelOutputField = field.choice('Output', 'What leaves through Done and Failed', {
   choices: {
@@ -12,7 +12,7 @@ export const parallelOutputField = field.choice('Output', 'What leaves through D
   },
   ...defaultsOf('parallelOutput'),
   noDataExpression: true,
-  show: since('hasFailedOutput'),
+  addedIn: 'hasFailedOutput',
 });
 
 /**

@@ -157,6 +157,8 @@ const SINCE = {
 
   /** The options in `NEW_DEFAULTS` have their new default. Other files ask `defaultOf`, so that the option decides. */
   hasNewDefaults: 5,
+  /** Exchange, Ref, Intent, Message Format and a model's Rate Limit are under Options: see `movedToOptions`. */
+  hasShortForms: 5,
 } as const;
 
 /**

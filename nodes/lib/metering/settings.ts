@@ -53,7 +53,7 @@ type Context = Pick<ISupplyDataFunctions, 'getNodeParameter'>;
 export function readGateSettings(context: Context, itemIndex: number): GateSettings {
   const read = (name: string): unknown => context.getNodeParameter(name, itemIndex, null);
   return {
-    rateLimit: nameIn(read('rateLimit')) || undefined,
+    rateLimit: nameIn(read('options.rateLimit')) || nameIn(read('rateLimit')) || undefined,
     limits: readLimits(read('limits')),
     charsPerToken: toNumber(read('options.charsPerToken'), 'charsPerToken', 'Characters per Token'),
     ...readWaitAndOutput({

@@ -16,6 +16,7 @@ const IMPLIED = ['resource', 'operation'];
  */
 export function shownWhen({ property, asTool, path, scope }: FormField): string | undefined {
   const { show = {}, hide } = property.displayOptions ?? {};
+  if (hide?.['/options.exchange']) return `Shown unless the option ${bold('Exchange')} is set.`;
   if (hide) throw new Error(`Cannot describe the "hide" condition of ${path}`);
   const conditions = Object.entries(show).flatMap(([name, values = []]) => {
     if (IMPLIED.includes(name)) return [];

@@ -5,14 +5,14 @@ import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigg
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
-import { fieldsIn, NEWEST_VERSION } from '../../../test/support/nodes/nodeVersions';
+import { NEWEST_VERSION, offeredIn } from '../../../test/support/nodes/nodeVersions';
 import { withGenerated } from '../generatedPart';
 import { renderNode } from './nodePage';
 import { renderOperationPages } from './operationsPage';
 
 const newest = (node: INodeTypeDescription): INodeTypeDescription => ({
   ...node,
-  properties: fieldsIn(NEWEST_VERSION, node.properties),
+  properties: offeredIn(NEWEST_VERSION, node.properties),
 });
 
 /** Maps the path of each reference page in docs/ to the description of the node's latest version. */

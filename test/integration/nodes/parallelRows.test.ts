@@ -73,7 +73,10 @@ async function run(rows: readonly object[], form: IDataObject = {}, more: Partia
 
 /** Lists each item's JSON with the index of its input item. */
 const paired = (items: readonly INodeExecutionData[]) =>
-  items.map(({ json, pairedItem }) => [json, ...(pairedItem as IDataObject[]).map((p) => p.item)]);
+  items.map(({ json, pairedItem }) => [
+    json,
+    ...(pairedItem as { item: number }[]).map((p) => p.item),
+  ]);
 
 test("Done has the worker's items in order: none, one or several for each row", async () => {
   const large = [{ text: 'x'.repeat(20_000) }, { text: 'y' }];

@@ -44,7 +44,7 @@ function contextOf(where: Where, parameters: object = {}, hints: string[] = []) 
     getMode: () => where.mode ?? 'manual',
     getInstanceId: () => where.instance ?? 'n8n',
     getWorkflow: () => ({ id: workflow, name: workflow }),
-    getNode: () => ({ name: 'Send', typeVersion, credentials: { agentSwarmApi: {} } }),
+    getNode: () => ({ name: 'Send', typeVersion, parameters, credentials: { agentSwarmApi: {} } }),
     getCredentials: () => Promise.resolve(agentSwarmApi),
     getNodeParameter: (
       path: string,

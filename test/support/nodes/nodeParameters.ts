@@ -5,7 +5,7 @@ import { flattenFields } from '../../../nodes/lib/forms/fields';
 import { behaviourOf } from '../../../nodes/lib/forms/versions';
 import type { FrozenField } from '../../../nodes/lib/legacyForms/frozenForm';
 import { TRIGGER, TRIGGER_COLLECTIONS } from '../../../nodes/lib/legacyForms/trigger';
-import { fieldsIn, NEWEST_VERSION } from './nodeVersions';
+import { NEWEST_VERSION, offeredIn } from './nodeVersions';
 
 type Values = Record<string, unknown>;
 
@@ -45,7 +45,7 @@ function pathOf(name: string, typeVersion: number): string[] {
     const has = (collection: string) => name in ((TRIGGER[collection] as FrozenField).fields ?? {});
     return has('rateLimit') ? ['rateLimit', 'chosen'] : TRIGGER_COLLECTIONS.filter(has).slice(0, 1);
   }
-  return pathIn(fieldsIn(typeVersion, triggerDescription.properties), name) ?? [];
+  return pathIn(offeredIn(typeVersion, triggerDescription.properties), name) ?? [];
 }
 
 /**

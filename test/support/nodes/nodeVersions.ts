@@ -29,3 +29,17 @@ export const fieldsIn = <T extends INodeProperties | INodeCredentialDescription>
     const displayOptions = field.displayOptions && { ...field.displayOptions, show };
     return [{ ...field, displayOptions, ...(options && { options }) }];
   });
+
+/** Like `fieldsIn`, without the main fields that a version shows only if a workflow's JSON has set them. */
+export function offeredIn(version: number, all: readonly INodeProperties[]): INodeProperties[] {
+  const fields = fieldsIn(version, all);
+  const conditionsOf = ({ displayOptions }: INodeProperties) =>
+    Object.keys(displayOptions?.show ?? {});
+  const moved = fields.filter((field) => conditionsOf(field).includes(field.name));
+  const isMoved = (field: INodeProperties) =>
+    moved.some(
+      ({ name }) =>
+        conditionsOf(field).includes(name) || (field.type === 'hidden' && field.name === name),
+    );
+  return fields.filter((field) => !isMoved(field));
+}

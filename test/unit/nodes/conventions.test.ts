@@ -1,4 +1,4 @@
-import type { INodeProperties } from 'n8n-workflow';
+import { type INodeParameters, type INodeProperties, NodeHelpers } from 'n8n-workflow';
 
 import { flattenFields } from '../../../nodes/lib/forms/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
@@ -89,7 +89,7 @@ describe.each([
     ['Queue', 'Parallel Tasks (Prefetch)', 'Budget', 'Retries'],
     ['Options', 'Broker Tuning', 'Tenants'],
   ],
-  ['runInParallel', ['Queue', 'Max Cost per Swarm (USD)'], ['Destination', 'Exchange', 'Options']],
+  ['runInParallel', ['Queue', 'Max Cost per Swarm (USD)'], ['Options']],
 ] as const)('the newest form of %s', (name, first, last) => {
   const formIn = (version: number) =>
     fieldsIn(version, descriptionOf(name).properties).filter(
@@ -112,4 +112,60 @@ test('an AI agent cannot choose where a replay starts, unless the user lets it',
   // An agent can fill in only a field whose value is a `$fromAI` expression.
   const starts = fields.filter(({ displayName }) => displayName === 'Start');
   expect(starts.map((field) => field.default)).toEqual(['auto']);
+});
+
+describe('a new node shows only these main fields', () => {
+  /** Resolves the parameters as n8n does when it opens a workflow, and lists the labels that the editor then shows. */
+  function open(name: string, given: INodeParameters = {}, typeVersion = NEWEST_VERSION) {
+    const description = { ...descriptionOf(name.replace(/Tool$/, '')), name };
+    const { properties } = description;
+    const node = { typeVersion };
+    const parameters =
+      NodeHelpers.getNodeParameters(properties, given, true, false, node, description) ?? {};
+    const shown = properties.filter(
+      (field) =>
+        !['hidden', 'notice'].includes(field.type) &&
+        NodeHelpers.displayParameter(parameters, field, node, description),
+    );
+    return { parameters, labels: labelsOf(shown).join(', ') };
+  }
+  const task = (operation: string) => ({ resource: 'task', operation });
+
+  test.each<[string, INodeParameters, string]>([
+    ['runInParallel', {}, 'Queue, Max Cost per Swarm (USD), Tasks From, Data, Continue When'],
+    [
+      'runInParallel',
+      { options: { exchange: 'agents' } },
+      'Max Cost per Swarm (USD), Tasks From, Data, Continue When',
+    ],
+    ['agentSwarm', task('dispatch'), 'Queue, Data, Deduplicate By, Run Identical Items'],
+    ['agentSwarm', task('fanOut'), 'Queue, Tasks From, Data, Join When, Join Queue'],
+    ['agentSwarm', task('handOff'), 'Queue, Data, Note, Intent'],
+    [
+      'agentSwarmTool',
+      task('dispatch'),
+      'Tool Description, Queue, Data, Ref, Intent, Deduplicate By',
+    ],
+    ['rateLimitedChatModel', {}, 'When Rate Limit Is Reached, Max Wait (Minutes), Limits, Budget'],
+  ])('%s with %j', (name, given, labels) => {
+    expect(open(name, given).labels.replace('Resource, Operation, ', '')).toBe(
+      `${labels}, Options`,
+    );
+  });
+
+  test('agentSwarmTrigger', () => {
+    expect(open('agentSwarmTrigger').labels).toBe(
+      'Queue, Parallel Tasks (Prefetch), Budget, Retries, Meter LLM Requests, Test Data, Options, Broker Tuning, Tenants',
+    );
+  });
+
+  test.each<[string, INodeParameters]>([
+    ['agentSwarm', { ...task('dispatch'), ref: '={{ $json.id }}', intent: 'extract' }],
+    ['agentSwarm', { destination: 'exchange', exchange: 'e', options: { routingKey: 'k' } }],
+    ['runInParallel', { destination: 'exchange', exchange: 'e' }],
+    ['agentSwarmTrigger', { messageFormat: 'any', taskIdFrom: 'data.id' }],
+    ['rateLimitedChatModel', { rateLimit: { __rl: true, mode: 'name', value: 'openai' } }],
+  ])('but %s keeps the main fields %j of a workflow from version 4', (name, given) => {
+    expect(open(name, given).parameters).toMatchObject(given);
+  });
 });

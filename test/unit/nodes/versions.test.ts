@@ -52,21 +52,29 @@ describe('node version 5', () => {
     expect(behaviourOf({ typeVersion: 5 })).toEqual({
       ...behaviourOf({ typeVersion: 4 }),
       hasNewDefaults: true,
+      hasShortForms: true,
     });
   });
 
   test('has the fields of version 4, and other defaults only where its table says so', () => {
     const defaultsIn = (version: number) =>
       NODE_TYPES.flatMap(({ description }) =>
-        flattenFields(fieldsIn(version, description.properties)),
-      ).map((field) => ({ name: field.name, value: field.default }));
-    const [earlier, now] = [defaultsIn(4), defaultsIn(5)];
-    expect(now.map(({ name }) => name)).toEqual(earlier.map(({ name }) => name));
-    const changed = now.flatMap(({ name, value }, at) =>
-      isDeepStrictEqual(value, earlier[at]?.value)
-        ? []
-        : [[name, { earlier: earlier[at]?.value, now: value }]],
-    );
+        fieldsIn(version, description.properties).flatMap((main) => {
+          const { resource, operation, '@tool': tool } = main.displayOptions?.show ?? {};
+          const place = JSON.stringify([description.name, resource, operation, tool, main.name]);
+          return flattenFields([main]).map(({ name, type, default: value }) => ({
+            id: `${place} ${name} ${type}`,
+            name,
+            value,
+          }));
+        }),
+      );
+    const now = defaultsIn(5);
+    const changed = defaultsIn(4).flatMap(({ id, name, value }) => {
+      const values = now.filter((field) => field.id === id).map((field) => field.value);
+      const isKept = values.some((each) => isDeepStrictEqual(each, value));
+      return isKept || name === 'repeatNotice' ? [] : [[name, { earlier: value, now: values[0] }]];
+    });
     expect(Object.fromEntries(changed)).toEqual({
       ...NEW_DEFAULTS,
       // These expressions and samples follow the shape of the trigger's item.

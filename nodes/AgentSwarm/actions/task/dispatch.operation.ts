@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { countEarlier, isSubWorkflow, readSender } from '../../../lib/executions/calls';
 import { readTaskOwner } from '../../../lib/executions/taskOwner';
-import { behaviourOf } from '../../../lib/forms/versions';
+import { before, behaviourOf, since } from '../../../lib/forms/versions';
 import {
   dispatch,
   type DispatchRequest,
@@ -26,6 +26,7 @@ import { readBrokerSettings } from '../../../lib/forms/credentials';
 import {
   field,
   type FormValues,
+  movedToOptions,
   propertiesOf,
   readFields,
   shownIf,
@@ -54,6 +55,7 @@ import { timeToLiveField } from '../payload/fields';
 import {
   destinationFields,
   destinationOf,
+  exchangeOption,
   schemaOptions,
   taskField,
   taskOf,
@@ -84,7 +86,13 @@ const taskId = field.text('Task ID', 'Identifies the task in the dashboard, logs
   placeholder: 'e.g. order-1042',
 });
 
+/** A tool keeps Ref and Intent as main fields, because its LLM fills them in. */
+const MOVED = { ...since('hasShortForms'), '@tool': [false] };
+
 const optionFields = {
+  exchange: exchangeOption,
+  intent: shownIf(MOVED, taskField.intent),
+  ref: shownIf(MOVED, taskField.ref),
   taskId: shownIf({ '/deduplicateBy': ['content', 'custom'] }, taskId),
   tenant: {
     ...taskField.tenant,
@@ -121,8 +129,11 @@ const optionFields = {
   }),
   routingKey: field.text(
     'Routing Key',
-    'The routing key for the exchange. Defaults to the intent.',
-    { show: { '/destination': ['exchange'] } },
+    'The routing key for an exchange. Defaults to the intent.',
+    {
+      show: { '/destination': ['exchange'] },
+      newDisplay: { since: 'hasShortForms', displayOptions: {} },
+    },
   ),
   estimate: field.json(
     'Estimate',
@@ -155,13 +166,13 @@ const form = {
     }),
   },
   ref: {
-    ...taskField.ref,
+    ...movedToOptions(taskField.ref),
     toolDefault: fromAi('ref', 'URL, row or file to work on. Empty when data has it.', {
       fallback: '',
     }),
   },
   intent: {
-    ...taskField.intent,
+    ...movedToOptions(taskField.intent),
     toolDefault: fromAi('intent', 'What to do, in one word such as summarise'),
   },
   deduplicateBy: field.choice(
@@ -213,7 +224,10 @@ const form = {
     '',
     { show: { deduplicateBy: ['custom', 'task_id'] } },
   ),
-  options: shownIf({ destination: ['queue'] }, field.options(optionFields)),
+  options: {
+    ...shownIf({ destination: ['queue'] }, field.options(optionFields)),
+    newDisplay: { since: 'hasShortForms' as const, displayOptions: {} },
+  },
 };
 
 const ifSet = (name: keyof typeof optionFields) => ({
@@ -238,7 +252,10 @@ const exchangeOptions = {
   }),
   // Show these options only when Destination is `exchange`. The condition is inverted into `hide`, because n8n treats a
   // `show` condition as met whenever Destination is an expression.
-  displayOptions: { hide: { destination: [{ _cnd: { not: 'exchange' } }] } },
+  displayOptions: {
+    show: before('hasShortForms'),
+    hide: { destination: [{ _cnd: { not: 'exchange' } }] },
+  },
 };
 
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
@@ -403,10 +420,18 @@ function requestOf(
   traceparent: string | undefined,
   timeZone: string | undefined,
 ): DispatchRequest {
-  const { delaySeconds, callbackUrl: _sender, ...more } = item.options;
+  const { delaySeconds, callbackUrl: _sender, exchange: _to, ...more } = item.options;
+  const { intent = item.intent, ref = item.ref } = more;
+  // Without a Destination, the form cannot hide Routing Key for a queue.
+  if (more.routingKey !== undefined && (item.destination ?? item.options.exchange) === undefined)
+    throw new ValidationError(
+      'Routing Key',
+      'needs an exchange',
+      'Add the Exchange option, or remove this one.',
+    );
   const request: { [Name in keyof DispatchRequest]: unknown } = {
     ...more,
-    ...taskOf(item),
+    ...taskOf({ data: item.data, intent, ref }),
     to: destinationOf(item),
     deduplicateBy: item.deduplicateBy,
     customKey: item.customKey,

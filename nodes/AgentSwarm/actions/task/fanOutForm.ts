@@ -1,10 +1,16 @@
 import { BUDGET_LABELS, groupSchema, MINUTE_MS } from '../../../../src/internal';
 import { dollarsField } from '../../../lib/forms/dollars';
-import { field, shownIf } from '../../../lib/forms/fields';
+import { field, movedToOptions, shownIf } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
-import { defaultsOf } from '../../../lib/forms/versions';
+import { defaultsOf, since } from '../../../lib/forms/versions';
 import { listOptions } from './fanOutList';
-import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';
+import {
+  destinationFields,
+  exchangeOption,
+  maxRoundsOption,
+  schemaOptions,
+  taskField,
+} from './fields';
 import { webhookHeadersOption } from './webhookHeaders';
 
 /* The form of Fan Out, most of which Run in Parallel shares. */
@@ -61,6 +67,7 @@ export const fanOutOptions = {
       'The customer or user that the tasks belong to. Defaults to the tenant of the current task.',
   },
   priority: taskField.priority,
+  exchange: exchangeOption,
   maxChildren: field.number('Max Tasks', 'If there are more tasks, the node fails and sends none', {
     min: 1,
     max: 100_000,
@@ -88,6 +95,11 @@ export const fanOutOptions = {
   traceparent: taskField.traceparent,
   delivery: taskField.delivery,
   webhookHeaders: webhookHeadersOption,
+};
+
+export const contentOptions = {
+  intent: taskField.intent,
+  ref: shownIf({ '/childrenFrom': ['items'] }, taskField.ref),
 };
 
 export const fanOutForm = {
@@ -120,8 +132,8 @@ export const fanOutForm = {
     },
   ),
   data: shownIf(FROM_ITEMS, taskField.data),
-  ref: shownIf(FROM_ITEMS, taskField.ref),
-  intent: taskField.intent,
+  ref: movedToOptions(shownIf(FROM_ITEMS, taskField.ref)),
+  intent: movedToOptions(taskField.intent),
   joinWhen: field.choice(
     'Join When',
     "When to send the join task, which reports the group's outcome. It is also sent at the deadline, or once the condition can no longer be met.",
@@ -145,5 +157,9 @@ export const fanOutForm = {
   }),
   joinQueue,
   repeatNotice: field.notice(`${REPEATS} To skip repeated webhook events, add a Group ID.`, ''),
-  options: field.options(fanOutOptions),
+  options: field.options({
+    ...fanOutOptions,
+    intent: shownIf(since('hasShortForms'), contentOptions.intent),
+    ref: shownIf(since('hasShortForms'), contentOptions.ref),
+  }),
 };

@@ -2,10 +2,10 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { isBlank, isObject, MAX_ROUNDS } from '../../../../src/internal';
 import { withoutAnySwarm, withoutSwarm } from '../../../lib/executions/taskRows';
-import { field, type FormValues, shownIf } from '../../../lib/forms/fields';
+import { field, type FormValues, IS_SET, movedToOptions, shownIf } from '../../../lib/forms/fields';
 import { queueField } from '../../../lib/forms/queueFields';
 import { dataSchemaFields } from '../../../lib/forms/schemas';
-import { behaviourOf } from '../../../lib/forms/versions';
+import { behaviourOf, since } from '../../../lib/forms/versions';
 import { safely } from '../../../lib/n8nInternals/access/safely';
 
 /**
@@ -13,19 +13,27 @@ import { safely } from '../../../lib/n8nInternals/access/safely';
  * descriptions.
  */
 export const destinationFields = (description: string, queue: string, exchange: string) => ({
-  destination: field.choice('Destination', description, {
-    choices: {
-      exchange: ['Exchange', 'Route to the queues with a matching binding'],
-      queue: ['Queue', 'Send directly to one queue'],
-    },
-    default: 'queue',
-  }),
+  destination: movedToOptions(
+    field.choice('Destination', description, {
+      choices: {
+        exchange: ['Exchange', 'Route to the queues with a matching binding'],
+        queue: ['Queue', 'Send directly to one queue'],
+      },
+      default: 'queue',
+    }),
+  ),
   // Defaults to entering a name, because a queue does not appear in the dropdown until its trigger is published.
-  queue: queueField('searchQueues', {
-    hint: 'Use the same name in the Agent Swarm Trigger that runs the tasks',
-    show: { destination: ['queue'] },
-    description: queue,
-  }),
+  queue: {
+    ...queueField('searchQueues', {
+      hint: 'Use the same name in Agent Swarm Trigger. Its Parallel Tasks sets how many run at once.',
+      show: { destination: ['queue'] },
+      description: queue,
+    }),
+    newDisplay: {
+      since: 'hasShortForms' as const,
+      displayOptions: { hide: { destination: ['exchange'], '/options.exchange': [...IS_SET] } },
+    },
+  },
   exchange: field.text('Exchange', exchange, {
     required: true,
     placeholder: 'e.g. agents',
@@ -34,10 +42,23 @@ export const destinationFields = (description: string, queue: string, exchange: 
   }),
 });
 
+/** Takes the place of Destination in a node with `hasShortForms`. */
+export const exchangeOption = field.text(
+  'Exchange',
+  'An existing exchange that routes the tasks by their intent, instead of sending them to one queue',
+  { placeholder: 'e.g. agents', hint: 'Takes the place of Queue', show: since('hasShortForms') },
+);
+
+type DestinationValues = FormValues<ReturnType<typeof destinationFields>> & {
+  readonly options: { readonly exchange?: string | undefined };
+};
+
 /** Converts the destination fields to the engine's format. Validation is left to the engine. */
-export function destinationOf(form: FormValues<ReturnType<typeof destinationFields>>): unknown {
-  const { destination: kind, queue, exchange } = form;
-  return kind === 'exchange' ? { kind, exchange: exchange?.trim() } : { kind, queue };
+export function destinationOf({ destination, queue, exchange, options }: DestinationValues) {
+  const kind = options.exchange === undefined ? (destination ?? 'queue') : 'exchange';
+  return kind === 'exchange'
+    ? { kind, exchange: (options.exchange ?? exchange)?.trim() }
+    : { kind, queue };
 }
 
 const DEFAULT_INTENT = 'process';
@@ -82,7 +103,7 @@ export function schemaOptions(onMismatch: string) {
   const { dataSchema, cleanData } = dataSchemaFields(onMismatch);
   return {
     dataSchema,
-    cleanData: shownIf({ dataSchema: [{ _cnd: { exists: true } }] }, cleanData),
+    cleanData: shownIf({ dataSchema: [...IS_SET] }, cleanData),
   };
 }
 

@@ -14,7 +14,7 @@ import { fromAi } from '../../../lib/forms/toolFields';
 import { readStepsSoFar } from '../../../lib/executions/failedSteps';
 import { readTrace } from '../../../lib/executions/origin';
 import { fileWatcher } from '../../files';
-import { destinationFields, destinationOf, taskField, unlessEmpty } from './fields';
+import { destinationFields, destinationOf, exchangeOption, taskField, unlessEmpty } from './fields';
 import { taskOperation } from './outcomeOperation';
 
 /** Forwards the current task to another queue, and marks it as complete for this execution. */
@@ -60,7 +60,7 @@ export const handOffOperation = taskOperation({
       '',
     ),
   },
-  options: { priority: taskField.priority },
+  options: { exchange: exchangeOption, priority: taskField.priority },
   /**
    * Builds the request that forwards the current task to another queue. Values in the form override the task's own
    * values.

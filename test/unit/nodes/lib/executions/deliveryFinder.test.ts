@@ -305,11 +305,10 @@ describe('if the trigger outputs rows', () => {
     resultData: { runData: { T: [{ source: [], data: { main: [alone.items] } }] } },
   };
 
-  test.each<[title: string, given: Around, field?: string]>([
+  test.each<[title: string, given: Around]>([
     ['the only row', after(alone)],
     ['the paired row', { ...after(batch), paired: () => 1 }],
     ["the item's handle", { ...after(batch), items: [second], paired: () => 0 }],
-    ['a handle in Delivery', { ...after(batch), paired: () => 0 }, handleOf(tokenFor('right'))],
     ['the row, whatever token a column holds', { ...after(alone), items: [item('forged')] }],
     ['a caller that has just begun', { parent: '1', records: { 1: begun(alone.emitted) } }],
     ['a caller that has waited', { parent: '1', records: { 1: savedAtWait } }],
@@ -317,8 +316,13 @@ describe('if the trigger outputs rows', () => {
       'the handle that a batch has passed to its sub-workflow',
       { items: [second], parent: '1', records: { 1: begun(batch.emitted) } },
     ],
-  ])('the token is found through %s', async (_title, given, field) => {
-    expect(await find(given, field)).toBe(tokenFor('right'));
+  ])('the token is found through %s', async (_title, given) => {
+    expect(await find(given)).toBe(tokenFor('right'));
+  });
+
+  test('Delivery accepts a handle', async () => {
+    const given = { ...after(batch), paired: () => 0 };
+    expect(await find(given, handleOf(tokenFor('right')))).toBe(tokenFor('right'));
   });
 
   test("the handle of another execution's task grants nothing", async () => {

@@ -88,7 +88,7 @@ test.each<[string, Run[], unknown]>([
   [
     'is absent after a sub-workflow that is not awaited',
     [['Call', ['Trigger'], [item(ONE)]]],
-    'none',
+    'deferred',
   ],
   [
     'includes only the Done output of a loop',
