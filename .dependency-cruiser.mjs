@@ -48,7 +48,7 @@ export const LEVELS = {
     ['executions'],
     ['metering'],
     ['steps'],
-    ['startup', 'previousRelease'],
+    ['workerCheck', 'startup', 'previousRelease'],
   ],
   'nodes/lib/n8nInternals': [
     ['access'],

@@ -14,7 +14,7 @@ export {
   ValidationError,
 } from './base/core/errors';
 export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './base/core/fields';
-export { figure } from './base/core/format';
+export { counted, duration, figure } from './base/core/format';
 export { isObject, type Json, jsonIn, type JsonObject } from './base/core/json';
 export { getOrInsert, memoize, perObject } from './base/core/maps';
 export { mask } from './base/core/mask';
@@ -57,6 +57,7 @@ export type {
   RunHost,
   SavedEnd,
   WaitingExecution,
+  WorkerMistake,
 } from './base/domain/host';
 export { readTraceparent } from './base/domain/message';
 export { checkPath, parsePath } from './base/domain/messagePath';
@@ -237,6 +238,7 @@ export {
   queueIdOfQueue,
 } from './engine/queues/queues';
 export {
+  describeMistake,
   describeSharing,
   otherWorkflows,
   workflowsConsuming,
@@ -434,3 +436,4 @@ export {
   type MonitorSettings,
 } from './operations/monitoring/settings';
 export { sumUsage } from './operations/swarmTree/usage';
+export { readDashboardUrl } from './operations/monitoring/dashboardUrl';

@@ -22,6 +22,7 @@ import {
   withRedis,
   withRedisOf,
 } from '../../src/internal';
+import { storeUnreached } from '../lib/executions/futileErrors';
 import { storeDigests } from '../lib/executions/runDigests';
 import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
 import { obeyStop } from '../lib/executions/stopWatch';
@@ -98,6 +99,7 @@ async function beginTasks(
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
   watchErrors(context);
+  storeUnreached(context);
   takeOverErrorWorkflow(context);
   if (storesOutputAsResult) requestOutput(context, failsOnLastErrors);
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.

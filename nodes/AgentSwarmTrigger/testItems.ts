@@ -8,6 +8,7 @@ import type {
 import {
   currentTime,
   type DeliveryItem,
+  describeMistake,
   formatError,
   isObject,
   MINUTE_MS,
@@ -23,7 +24,6 @@ import {
   withRedis,
   withRedisOf,
 } from '../../src/internal';
-import { describeFutileNodes } from '../lib/executions/futileErrors';
 import { readSampleScope } from '../lib/executions/samples';
 import { releaseRows, toNodeItems } from '../lib/executions/taskRows';
 import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
@@ -31,6 +31,9 @@ import { hintOnce } from '../lib/forms/hints';
 import { type ItemShape, readItemShape } from '../lib/forms/itemShape';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
+import { checkWorker } from '../lib/workerCheck/checkWorker';
+import { SeenFields } from '../lib/workerCheck/seenFields';
+import { loadWorker } from '../lib/workerCheck/worker';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
 import { isTestDataAutomatic, readConsumerSettings, readTestJson } from './settings';
 
@@ -55,7 +58,21 @@ const EXAMPLE = {
 export async function readTestItems(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const shape = readItemShape(context.getNode());
   const items = toNodeItems(await readTestTasks(context, shape), shape);
+  await warnOfMistakes(context, items);
   return releaseRows(context, items);
+}
+
+/** Checks the worker as it is on the canvas. A test of one step runs only a part of the workflow. */
+async function warnOfMistakes(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): Promise<void> {
+  const { name } = context.getNode();
+  const graph = runningWorkflow(context) ?? graphOf(context);
+  const worker = await loadWorker(context, graph, (node) => node.name === name, 'draft');
+  const seen = new SeenFields(items.map(({ json }) => json));
+  for (const mistake of worker ? checkWorker(worker, { seen }) : [])
+    hintOnce(context, describeMistake(mistake), 'warning');
 }
 
 async function readTestTasks(
@@ -75,9 +92,6 @@ async function readTestTasks(
   const onUnmatched = (unmatched: UnmatchedPath) => warn(describeUnmatched(unmatched));
   const longSilence = settings.conversation && describeLongSilence(settings.conversation);
   if (longSilence) warn(longSilence);
-  describeFutileNodes(runningWorkflow(context) ?? graphOf(context), context.getNode().name).forEach(
-    warn,
-  );
   const json = readTestJson(form);
   if (json !== undefined)
     return [previewJson(asMessage(json, shape, settings), settings, onUnmatched)];

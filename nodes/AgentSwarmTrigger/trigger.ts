@@ -21,13 +21,13 @@ import type { OpenTrigger } from '../lib/activation/backgroundStart';
 import { triggerIdOf } from '../lib/activation/startReport';
 import { startTrigger } from '../lib/activation/startTrigger';
 import { readBrokerSettings, readRedisSettings } from '../lib/forms/credentials';
-import { describeFutile, describeFutileNodes } from '../lib/executions/futileErrors';
+import { describeFutile } from '../lib/executions/futileErrors';
 import { reportDeadLetter } from '../lib/executions/reportDeadLetter';
 import { n8nRuns } from '../lib/executions/runHost';
 import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
 import { checkActivation } from '../lib/n8nInternals/checks';
 import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
-import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
+import { WorkerWatch } from '../lib/workerCheck/watch';
 import { nameIn } from '../lib/forms/queueFields';
 import { noRateLimit } from '../lib/forms/rateLimitErrors';
 import { describeLongSilence, throttledUnmatched } from './conversationWarnings';
@@ -47,10 +47,9 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
   checkMeteringForm(context);
   const workflow = context.getWorkflow();
   const longSilence = conversation && describeLongSilence(conversation);
-  const futile = describeFutileNodes(graphOf(context), context.getNode().name);
-  for (const warning of [longSilence, ...futile]) {
-    if (warning) context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${warning}`);
-  }
+  if (longSilence)
+    context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${longSilence}`);
+  const { observe, findMistakes } = new WorkerWatch(context, settings.topology.queue);
   watchForShutdown();
   const log = logEvents(context, settings.topology.queue);
   const deadLettered = takeOverErrorWorkflow(context)
@@ -65,7 +64,7 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
       broker: () => readBrokerSettings(context),
       redis: () => readRedisSettings(context),
     },
-    host: { ...n8nRuns(context), deadLettered },
+    host: { ...n8nRuns(context, observe), deadLettered, findMistakes },
     workflow: { name: workflow.name ?? '', id: workflow.id },
     trigger: triggerIdOf(context),
     node: context.getNode().name,

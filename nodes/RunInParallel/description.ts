@@ -12,6 +12,7 @@ import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
 import { parallelOutputField } from '../lib/forms/parallelOutput';
 import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
+import { WAITING_TOOLTIP } from './progress';
 
 const {
   joinIntent: _intent,
@@ -103,6 +104,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   outputs: `={{ ${JSON.stringify(versionsWith('hasFailedOutput'))}.includes($nodeVersion) ? ${JSON.stringify(DONE_AND_FAILED)} : ['main'] }}`,
   documentationUrl: manualPage('reference/nodes/run-in-parallel.md'),
   credentials: swarmCredentials,
+  waitingNodeTooltip: WAITING_TOOLTIP,
   webhooks: [
     {
       name: 'default',

@@ -1,18 +1,20 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  describeMistake,
   describeStartFailure,
-  formatNames,
   isConsumed,
   type StartFailure,
   startFailureOf,
-  workflowsConsuming,
 } from '../../src/internal';
 import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { destinationOf } from '../AgentSwarm/actions/task/fields';
+import { requireRedis } from '../AgentSwarm/credentials';
 import { nodeError } from '../lib/forms/errors';
 import { hintOnce } from '../lib/forms/hints';
 import { behaviourOf } from '../lib/forms/versions';
+import { checkBeforeTest, refuseCertain } from '../lib/workerCheck/senderTest';
+import { checkNextNodes, describeLoop } from './nextNodes';
 import { itemOf, sourceOf } from './pairing';
 import type { ParallelRun } from './types';
 
@@ -71,14 +73,40 @@ function noWorker(
   );
 }
 
-/** Says where the tasks of a test ran, because changes to the worker have no effect until they are published. */
-export async function showWorker(run: ParallelRun, { items, work }: PlannedGroup): Promise<void> {
-  const queue = queueOf(run, items);
-  const workflows =
-    queue === undefined ? [] : await work.withRedis((redis) => workflowsConsuming(redis, queue));
-  const worker = formatNames(workflows.map(({ name }) => name)) || "the worker's workflow";
-  hintOnce(
-    run.context,
-    `The tasks ran on the published version of ${worker}. Publish again after you change the worker.`,
+/** Returns the node's context object, which n8n saves with the execution and restores on resume. */
+const stateOf = (context: IExecuteFunctions): { warnings?: readonly string[] } =>
+  context.getContext('node');
+
+/**
+ * Checks the workers and the next nodes, and keeps the warnings for `showWarnings`.
+ *
+ * @throws NodeOperationError if every task must meet a mistake
+ */
+export async function checkTest(
+  context: IExecuteFunctions,
+  groups: readonly PlannedGroup[],
+): Promise<void> {
+  const requests = groups.flatMap(({ children }) => children);
+  const { warnings, workers } = await checkBeforeTest(
+    context,
+    await requireRedis(context),
+    requests,
   );
+  const mistakes = checkNextNodes(
+    context,
+    requests.map(({ data }) => data),
+    workers,
+  );
+  refuseCertain(context, mistakes);
+  const loop = describeLoop(context);
+  stateOf(context).warnings = [
+    ...warnings,
+    ...mistakes.map(describeMistake),
+    ...(loop ? [loop] : []),
+  ];
+}
+
+/** Call this in every run of the node: when an execution resumes, n8n discards the run that was suspended. */
+export function showWarnings(context: IExecuteFunctions): void {
+  for (const warning of stateOf(context).warnings ?? []) hintOnce(context, warning, 'warning');
 }

@@ -60,19 +60,3 @@ export function failedChild(child: ChildReport, from: readonly number[]): INodeE
   const pairedItem = from.length === 1 ? from.map((item) => ({ item })) : [];
   return { json: { error }, pairedItem };
 }
-
-/**
- * Returns the node's placeholder output while the execution is suspended. The placeholder is a copy of the input. It
- * must be a copy, because n8n empties the returned array if the node has an error output. n8n still needs the original
- * input to resume.
- *
- * The copy omits fields named `error`. Such a field would make Retry On Fail rerun the node immediately. The rerun
- * could collect the child tasks' results early, and then nothing would resume the suspended execution.
- */
-export function outputWhileSuspended(context: IExecuteFunctions): INodeExecutionData[] {
-  return context.getInputData().map(({ json: { error: _error, ...json }, binary }, item) => ({
-    json,
-    ...(binary && { binary }),
-    pairedItem: { item },
-  }));
-}

@@ -20,9 +20,11 @@ import { isTest } from '../lib/n8nInternals/runningExecution/execution';
 import { awaitsResponse } from './callers';
 import { collect } from './collect';
 import { form } from './description';
-import { requireWorker, showWorker } from './editorTest';
-import { failedItems, outputWhileSuspended } from './failures';
+import { checkTest, requireWorker, showWarnings } from './editorTest';
+import { failedItems } from './failures';
+import { checkResults } from './nextNodes';
 import { outputsOf } from './output';
+import { showRunning } from './progress';
 import { sender } from './send';
 import { StopGuard } from './stopGuard';
 import { showSummary } from './summary';
@@ -30,6 +32,9 @@ import { staysSuspended, takeOrSuspend, wasSuspended } from './suspend';
 import type { SentGroup } from './types';
 import { renewsFailure } from '../lib/executions/unhandledFailures';
 import { type InPlace, prepareInPlace } from './waitInPlace';
+
+/** The output while the execution is suspended. The canvas would count any item as done. */
+const noItems = (): INodeExecutionData[][] => [[]];
 
 /**
  * Sends the child tasks, waits for them to finish, and returns their items for each output.
@@ -47,7 +52,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   await watchPaidNodes(context);
   if (renewsFailure(context)) return [[], []];
   const isResumed = wasSuspended(context);
-  if (await staysSuspended(context)) return [outputWhileSuspended(context)];
+  if (await staysSuspended(context)) return noItems();
   const chain = await readCallChain(context);
   const hasCaller = awaitsResponse(chain, context.getExecutionContext?.()?.triggerNode?.name);
   const guard = new StopGuard(context, chain);
@@ -73,7 +78,9 @@ async function sendAndCollect(
   let planned = all.filter((group) => Array.isArray(group) || group.children.length > 0);
   if (isTest(context) && !isResumed) {
     planned = await mapGroups(planned, failed, (group: PlannedGroup) => requireWorker(run, group));
+    await checkTest(context, withoutItems(planned));
   }
+  showWarnings(context);
   const send = sender(context, { guard, hasCaller, matchesRows: outputsRows(context.getNode()) });
   const parts = await mapGroups(planned, failed, async (group) => ({ sent: await send(group) }));
   const groups = parts.flatMap<GroupOrItems<SentGroup>>((part) =>
@@ -83,13 +90,17 @@ async function sendAndCollect(
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
-  if (!plans) return [outputWhileSuspended(context)];
+  if (!plans) {
+    await showRunning(context, sent);
+    return noItems();
+  }
   if ([...plans.values()].some(({ isAbandoned }) => isAbandoned)) throw guard.abandoned();
   const ended = await mapGroups(groups, failed, (group: SentGroup) =>
     collect(run, group, plans.get(group)),
   );
   showSummary(context, withoutItems(ended));
-  const [first] = withoutItems(planned);
-  if (first && isTest(context)) await showWorker(run, first);
-  return outputsOf(context, ended);
+  const outputs = outputsOf(context, ended);
+  const data = withoutItems(planned).flatMap(({ children }) => children.map((child) => child.data));
+  checkResults(context, data, outputs[0] ?? []);
+  return outputs;
 }

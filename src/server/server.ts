@@ -15,7 +15,7 @@ import { intakeRoutes } from './intake/intakeRoutes';
 import { LargeRequests } from './intake/largeRequests';
 import type { DashboardSettings } from './dashboard/dashboard';
 import { trustsEverybody } from './dashboard/proxies';
-import { type DashboardOptions, dashboardRoutes } from './dashboard/routes';
+import { type DashboardOptions, type DashboardRoutes, dashboardRoutes } from './dashboard/routes';
 import type { Passwords } from './dashboard/session';
 
 export type { SignIn } from './dashboard/proxies';
@@ -92,7 +92,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
       app.route('/', routes.app);
       intakeMetrics = routes.metrics;
     }
-    let token: string | undefined;
+    let dashboard: DashboardRoutes | undefined;
     if (options.page) {
       const passwords = readPasswords(env, options.listen);
       warnOfOpenAccess(passwords, options.page, log);
@@ -101,9 +101,11 @@ export async function startServer(options: ServerOptions): Promise<Server> {
       const routes = dashboardRoutes({ ...options.page, broker, redis, passwords, ownHost });
       closing.push(async () => routes.close());
       app.route('/', routes.app);
-      token = routes.login;
+      dashboard = routes;
     }
     const { url } = await start(app, options.listen);
+    dashboard?.announce(url);
+    const token = dashboard?.login;
     const loginUrl = token === undefined ? undefined : `${url}/login?token=${token}`;
     if (!options.metrics) return { url, loginUrl, metricsUrl: undefined, close };
     const metrics = new Hono();

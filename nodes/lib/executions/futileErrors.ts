@@ -1,16 +1,21 @@
-import type { INode } from 'n8n-workflow';
+import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { UNHANDLED_FAILURES } from '../../../src/internal';
+import { type Fields, fieldsIn, type RunError, UNHANDLED_FAILURES } from '../../../src/internal';
 import { wordingsOf } from '../n8nInternals/access/n8nTexts';
-import type { WorkflowGraph } from '../n8nInternals/runData/nodeRuns';
-import { kindOf, nodesAfter, targetsOf } from './workflowGraph';
+import {
+  type ExecutionRecord,
+  flowContextOf,
+} from '../n8nInternals/otherExecutions/executionRecord';
+import { flowIn, graphOf, itemsIn } from '../n8nInternals/runData/nodeRuns';
+import { nodeOf } from '../n8nInternals/runningExecution/workflowNodes';
+import { kindOf, nodesAfter, rootsOf } from './workflowGraph';
 
 /* The errors that recur in every attempt until the workflow is changed. Most come from a trigger that was replaced. */
 
 /** Where a node is in the workflow of a task. A sub-node has the position of the node that it is attached to. */
 interface NodePosition {
-  /** Whether the node receives the trigger's item. */
-  readonly isFirst: boolean;
+  /** Whether the node receives the trigger's item, and that item is known to lack a field. */
+  lacks(field: string): boolean;
   /** Whether the node comes after a node of one of these kinds. */
   follows(...kinds: string[]): boolean;
 }
@@ -22,6 +27,9 @@ interface FutileError {
   /** Whether a node is certain to fail in this way. */
   isCertain?(node: INode, position: NodePosition): boolean;
 }
+
+const NO_FILE =
+  "The node needs a file, but its input item has none in that field. A task carries only JSON: load the file in the worker before this node, or correct the node's input field.";
 
 const FUTILE_ERRORS: readonly FutileError[] = [
   {
@@ -54,15 +62,22 @@ const FUTILE_ERRORS: readonly FutileError[] = [
   {
     texts: ['noSession'],
     remedy:
-      "No session ID found: a task's fields are under data. In the memory, set Session ID to Define Below, with a key such as {{ $json.data.sessionId }}.",
-    isCertain: ({ parameters }, { isFirst }) => isFirst && parameters.sessionIdType === 'fromInput',
+      "No session ID found: the item has no field sessionId. In the memory, set Session ID to Define Below, with the field that identifies the chat. If the trigger's Output is Task With Data, that is a field such as {{ $json.data.sessionId }}.",
+    isCertain: ({ parameters }, { lacks }) =>
+      parameters.sessionIdType === 'fromInput' && lacks('sessionId'),
   },
   {
     texts: ['noPrompt'],
     remedy:
-      "No prompt specified: a task's fields are under data. Set Source for Prompt to Define Below, with a prompt such as {{ $json.data.chatInput }}.",
-    isCertain: ({ parameters }, { isFirst }) => isFirst && parameters.promptType === 'auto',
+      "No prompt specified: the item has no field chatInput. Set Source for Prompt to Define Below, with the field that has the prompt. If the trigger's Output is Task With Data, that is a field such as {{ $json.data.chatInput }}.",
+    isCertain: ({ parameters }, { lacks }) =>
+      parameters.promptType === 'auto' && lacks('chatInput'),
   },
+  {
+    texts: ['noNode'],
+    remedy: 'An expression reads a node that does not exist. Correct the name of that node.',
+  },
+  { texts: ['noFile'], remedy: NO_FILE },
 ];
 
 /** Returns what to change in the workflow, if no retry can fix the error with this message. */
@@ -77,24 +92,56 @@ export function remedyFor(message: string): string | undefined {
 export const describeFutile = (node: string, remedy: string): string =>
   `"${node}" fails, and a retry cannot help. ${remedy}`;
 
-/** Describes each node that fails every task of `trigger` that reaches it. */
-export function describeFutileNodes(workflow: WorkflowGraph, trigger: string): string[] {
-  const first = targetsOf(workflow, trigger, true);
+/** Returns the remedy for an error that a node in this position is certain to raise. */
+export const certainErrorOf = (node: INode, position: NodePosition): string | undefined =>
+  FUTILE_ERRORS.find((error) => error.isCertain?.(node, position))?.remedy;
+
+/** Returns the remedy for a reference to a node that the trigger does not reach. */
+export const describeUnreached = (node: string, trigger: string): string =>
+  `A worker can read only the nodes after its trigger. Read the item with $('${trigger}').item instead. If the value is not in the item, add it to Data in the node that sends the tasks, as in {{ { ...$json, name: $('${node}').item.json.name } }}.`;
+
+const UNREACHED = 'agentSwarmUnreached';
+
+interface Unreached {
+  readonly trigger: string;
+  readonly nodes: readonly string[];
+}
+
+/** Stores the names of the nodes that cannot run in this execution, which an execution's record does not show. */
+export function storeUnreached(context: Pick<IExecuteFunctions, 'getNode'>): void {
+  const [workflow, trigger] = [graphOf(context), nodeOf(context).name];
   const reached = nodesAfter(workflow, [trigger]);
-  return workflow.nodes.flatMap((node) => {
-    const [root = node.name] = targetsOf(workflow, node.name, false);
-    if (node.disabled || !reached.has(root)) return [];
-    const position: NodePosition = {
-      isFirst: first.includes(root),
-      follows(...kinds) {
-        const starts = workflow.nodes.filter((one) => kinds.includes(kindOf(one)));
-        return nodesAfter(
-          workflow,
-          starts.map(({ name }) => name),
-        ).has(root);
-      },
-    };
-    const found = FUTILE_ERRORS.find((error) => error.isCertain?.(node, position));
-    return found ? describeFutile(node.name, found.remedy) : [];
+  const nodes = workflow.nodes.flatMap((node) =>
+    kindOf(node) === 'stickyNote' || rootsOf(workflow, node.name).some((root) => reached.has(root))
+      ? []
+      : node.name,
+  );
+  if (nodes.length === 0) return;
+  Object.assign(flowContextOf(context) ?? {}, {
+    [UNREACHED]: { trigger, nodes } satisfies Unreached,
   });
+}
+
+/**
+ * Decides what only the execution's record can tell: whether a node that has not run could ever run, and whether a
+ * file is missing because its download has failed.
+ *
+ * @param layers the error and its causes
+ */
+export function remedyIn(
+  record: ExecutionRecord,
+  { remedy, message }: RunError,
+  layers: readonly Fields[],
+): string | undefined {
+  if (remedy === NO_FILE)
+    return itemsIn(record).some(({ json }) => json.error) ? undefined : remedy;
+  const { trigger = '', nodes = [] } = (flowIn(record)[UNREACHED] as Unreached | undefined) ?? {};
+  if (remedy !== undefined || message.includes(UNHANDLED_FAILURES)) return remedy;
+  const causes = layers.map(({ context }) => fieldsIn(context).nodeCause);
+  // A Code node keeps only the message.
+  const isNamed = (node: string) =>
+    wordingsOf('notExecuted').some((text) => message.includes(`'${node}' ${text}`));
+  const node = nodes.find((name) => causes.includes(name) || isNamed(name));
+  if (node === undefined) return undefined;
+  return `"${node}" does not run in a task. ${describeUnreached(node, trigger)}`;
 }

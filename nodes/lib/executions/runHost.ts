@@ -1,4 +1,4 @@
-import type { IRun, ITriggerFunctions } from 'n8n-workflow';
+import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
 
 import {
   type ExecutionEnd,
@@ -42,8 +42,13 @@ const ENGINE_2_DELAY_MS = 10_000;
 
 /**
  * Creates the `RunHost` that runs tasks as n8n executions. Each `emit` starts one execution, however many items it has.
+ *
+ * @param observe receives the items of each execution
  */
-export function n8nRuns(context: ITriggerFunctions): RunHost {
+export function n8nRuns(
+  context: ITriggerFunctions,
+  observe?: (items: INodeExecutionData[]) => void,
+): RunHost {
   const checkTriggerExecute = triggerExecuteCheck(context);
   const shape = readItemShape(context.getNode());
   const readKeys = async (execution: string) => keysOf(await readCaller(context, execution));
@@ -56,7 +61,9 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
     },
     async start(items) {
       const done = context.helpers.createDeferredPromise<IRun>();
-      context.emit([toNodeItems(items, shape)], undefined, done);
+      const nodeItems = toNodeItems(items, shape);
+      observe?.(nodeItems);
+      context.emit([nodeItems], undefined, done);
       try {
         const end = endOf(await done.promise);
         if (end.kind === 'succeeded' && items[0]) checkTriggerExecute(items[0]);

@@ -101,6 +101,15 @@ export interface FailedTask {
   readonly execution: string | null;
 }
 
+/** A mistake in the workflow that runs a queue's tasks. */
+export interface WorkerMistake {
+  /** A sentence that names the node. */
+  readonly problem: string;
+  readonly remedy: string;
+  /** Whether every task must meet the mistake. */
+  readonly isCertain: boolean;
+}
+
 /** The engine's interface to the application that runs workflows: n8n, or a mock in benchmarks. */
 export interface RunHost {
   /**
@@ -141,6 +150,8 @@ export interface RunHost {
   readonly deadLettered?: ((failed: FailedTask) => Promise<void>) | undefined;
   /** Whether the workflow has been published since the last call, without a restart of this trigger. */
   readonly wasPublished?: () => Promise<boolean>;
+  /** Checks the published workflow. Called with each heartbeat. */
+  readonly findMistakes?: () => Promise<readonly WorkerMistake[]>;
   /** Called before `resume`. If this method is omitted, every execution is considered ready. */
   readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**

@@ -122,6 +122,8 @@ export class Keys {
   readonly topologies = (queueId: string) => `${this.ofQueue(queueId)}:topologies`;
   /** Hash: the workflows that currently consume a queue, by workflow ID. */
   readonly workflows = (queueId: string) => `${this.ofQueue(queueId)}:workflows`;
+  /** Hash: the `WorkerMistake`s of those workflows, as JSON by workflow ID. */
+  readonly mistakes = (queueId: string) => `${this.ofQueue(queueId)}:mistakes`;
   /** String: describes the outage (open circuit breaker) that is throttling a queue's consumer, as JSON. */
   readonly outage = (queueId: string) => `${this.ofQueue(queueId)}:outage`;
   /** String: the queues and exchanges that a trigger needs but cannot declare, as JSON. */
@@ -439,6 +441,8 @@ export class Keys {
     `${this.base}:accepted:${short(JSON.stringify([vhost, queue, key]))}`;
   /** Hash: how often the sub-workflows of an execution have sent the same thing. See `occurrences.ts`. */
   readonly occurrences = (execution: string) => `${this.base}:occurrences:${execution}`;
+  /** String: where the dashboard of a virtual host can be opened, as JSON. See `dashboardUrl.ts`. */
+  readonly dashboard = (vhost: string) => `${this.base}:dashboard:${short(vhost)}`;
   /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set of warnings, scored by expiry. Each warning names an internal n8n API that a running process lacks. */

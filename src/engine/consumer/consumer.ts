@@ -349,8 +349,12 @@ export class Consumer {
     this.reporter = new QueueReporter(redis, { ...registered, consumer });
     jobs.addAll({
       queueHeartbeat: this.reporter,
-      workflowHeartbeat: workflowHeartbeatJob(redis, queueId, workflow, (workflows) =>
-        emit('queue_shared', { workflows }),
+      workflowHeartbeat: workflowHeartbeatJob(
+        redis,
+        queueId,
+        workflow,
+        (workflows) => emit('queue_shared', { workflows }),
+        this.options.host.findMistakes,
       ),
     });
     const deadQueueId = queueIdOf(cluster, broker.vhost, deadQueue(settings.topology));

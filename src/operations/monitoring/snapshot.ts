@@ -36,7 +36,7 @@ import {
 import { type QueueState, readQueueState } from '../../engine/queues/queueState';
 import { readOverflowQueues } from '../../engine/queues/overflowQueues';
 import { readStartFailures, type StartFailure } from '../../engine/queues/startFailures';
-import { readWorkflows } from '../../engine/queues/queueWorkflows';
+import { type CheckedWorkflow, readCheckedWorkflows } from '../../engine/queues/queueWorkflows';
 import { readQueueMinutes } from './minutes';
 import { type MissingInternal, readMissingInternals } from './missingInternals';
 import { readResumeProblem, type ResumeProblem } from '../../engine/groups/resumeHealth';
@@ -87,6 +87,8 @@ export interface QueueSnapshot extends Pick<
   readonly deadLetters?: number | undefined;
   /** The workflows that consume the queue. More than one workflow is usually a mistake. */
   readonly workflows?: readonly WorkflowName[];
+  /** Those of the workflows in which the check of the worker has found a mistake. */
+  readonly faulty?: readonly CheckedWorkflow[];
   /** False when RabbitMQ has no such queue. */
   readonly exists?: boolean | undefined;
   readonly outage?: KnownOutage | undefined;
@@ -438,9 +440,9 @@ async function readRedis(
 }
 
 async function readQueue(redis: RedisClient, queueId: string) {
-  const [counts, workflows, outage, holds, now, missing, lanes, paused, hour] = await Promise.all([
+  const [counts, checked, outage, holds, now, missing, lanes, paused, hour] = await Promise.all([
     readCounts(redis, redis.keys.counts(queueId)),
-    readWorkflows(redis, queueId),
+    readCheckedWorkflows(redis, queueId),
     readOutage(redis, queueId),
     readHolds(redis, queueId),
     readQueueState(redis, queueId),
@@ -450,7 +452,9 @@ async function readQueue(redis: RedisClient, queueId: string) {
     readQueueMinutes(redis, queueId, 60),
   ]);
   const derived = { overflowShortage: lanes.shortage, doneLastHour: sum(hour.done) };
-  return { counts, workflows, outage, holds, paused, now, missing, ...derived };
+  const workflows = checked.map(({ workflow }) => workflow);
+  const faulty = checked.filter(({ mistakes }) => mistakes.length > 0);
+  return { counts, workflows, faulty, outage, holds, paused, now, missing, ...derived };
 }
 
 async function readCounts(redis: RedisClient, key: string): Promise<LifetimeCounts> {

@@ -82,7 +82,8 @@ function mayUpdate(current, fresh) {
 
 async function update() {
   const response = await fetch(location.href, {
-    headers: { 'x-live-update': '1' },
+    // The value tells the server at which address users open it.
+    headers: { 'x-live-update': location.origin + location.pathname },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
   // A redirect usually means that the session has expired, so reload to show the login screen.

@@ -13,6 +13,7 @@ import {
 } from '../../base/core/errors';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { SCRIPT, STYLE } from './assets';
+import { DashboardAddress } from './address';
 import { auditLogRoutes } from './auditLog';
 import { costRoutes } from './costs/routes';
 import { Dashboard, type DashboardSettings, type Env, withoutBroker } from './dashboard';
@@ -42,6 +43,8 @@ export interface DashboardRoutes {
   readonly app: Hono<Env>;
   /** The token for the one-time login link. Undefined if a full-access password is set. */
   readonly login: string | undefined;
+  /** Records the dashboard's address for the links in n8n. Call it with the server's URL once it listens. */
+  announce(url: string): void;
   close(): void;
 }
 
@@ -111,6 +114,9 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
 
   loginRoutes(app, dashboard, sessions);
 
+  const address = new DashboardAddress(dashboard);
+  app.use(address.learn);
+
   app.onError((error, context) => showError(dashboard, context, error));
 
   const ofQueues = new Hono<Env>();
@@ -130,7 +136,12 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
   auditLogRoutes(app, dashboard);
   pauseRoutes(app, dashboard);
 
-  return { app, login: sessions.linkToken, close: () => actions.stopAll() };
+  return {
+    app,
+    login: sessions.linkToken,
+    announce: (url) => address.announce(url),
+    close: () => actions.stopAll(),
+  };
 }
 
 const FOREIGN =

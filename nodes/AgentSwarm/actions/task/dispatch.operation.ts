@@ -14,7 +14,6 @@ import {
   KnownTasks,
   missingQueueOf,
   RejectedError,
-  SAMPLED_REQUESTS,
   type TaskTenant,
   tenantMark,
   textIn,
@@ -47,6 +46,7 @@ import {
   readTrace,
 } from '../../../lib/executions/origin';
 import { keepSamples } from '../../../lib/executions/samples';
+import { warnOrRefuse } from '../../../lib/workerCheck/senderTest';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, OperationContext } from '../../operation';
@@ -320,12 +320,18 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     watchFile(index, request);
     return request;
   };
-  const sampled = readFirst(isTest(context) ? Math.min(count, SAMPLED_REQUESTS) : 0, readRequest);
+  const sampled = readFirst(isTest(context) ? count : 0, readRequest);
   // Store the samples while the tasks are sent. Otherwise an unavailable Redis would be waited for twice.
   const keeping = keepSamples(context, [...sampled.values()], {
     sends: 'tasks',
     dispatch: settings,
   });
+  if (withRedis && sampled.size > 0) {
+    await warnOrRefuse(context, withRedis, [...sampled.values()]).catch(async (error: unknown) => {
+      await keeping;
+      throw error;
+    });
+  }
   const results = await withPublisher(broker, (publisher) =>
     dispatch({
       count,

@@ -18,11 +18,13 @@ import { originOfExecution, callSiteOf } from '../../../lib/executions/origin';
 import { readBrokerSettings } from '../../../lib/forms/credentials';
 import { hintOnce } from '../../../lib/forms/hints';
 import { behaviourOf } from '../../../lib/forms/versions';
-import { isTool } from '../../../lib/n8nInternals/runningExecution/execution';
+import { isTest, isTool } from '../../../lib/n8nInternals/runningExecution/execution';
+import { warnOrRefuse } from '../../../lib/workerCheck/senderTest';
+import { requireRedis } from '../../credentials';
 import { failedItem } from '../../itemResults';
 import { type Operation, OperationContext } from '../../operation';
 import { fanOutForm } from './fanOutForm';
-import { mapGroups, planGroups, type PlannedGroup } from './fanOutGroups';
+import { mapGroups, planGroups, withoutItems, type PlannedGroup } from './fanOutGroups';
 import { warnOfLoop } from './fields';
 
 const EMPTY_PLAN = 'The plan is empty, so no task was sent and no join will arrive.';
@@ -46,6 +48,10 @@ export const fanOutOperation: Operation = {
     // In an AI agent's tool call, an empty task list stays an error, because the LLM needs the error as feedback.
     const allowsEmpty = behaviourOf(context.getNode()).skipsEmptyPlan && !isTool(context);
     const planned = await planGroups(run, { form: fanOutForm, allowsEmpty, failed });
+    if (isTest(context)) {
+      const requests = withoutItems(planned).flatMap(({ children }) => children);
+      await warnOrRefuse(context, await requireRedis(context), requests);
+    }
     const results = await mapGroups<PlannedGroup, never>(planned, failed, async (group) => {
       if (group.work.count > 0 || !allowsEmpty) return await send(group);
       hintOnce(context, EMPTY_PLAN, 'warning');

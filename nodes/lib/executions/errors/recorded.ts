@@ -9,7 +9,9 @@ import {
 import type { ExecutionRecord } from '../../n8nInternals/otherExecutions/executionRecord';
 import { flowIn, itemsIn } from '../../n8nInternals/runData/nodeRuns';
 import { messageIn } from '../../n8nInternals/runData/ownErrors';
+import { remedyIn } from '../futileErrors';
 import { DIAGNOSIS, type ReadOptions, readRunError } from '../runError';
+import { layersOf } from './layers';
 import { findNote, notesIn } from './notes';
 
 /* Reads an error after n8n has recorded it, with the help of the execution's record. */
@@ -56,5 +58,8 @@ export function readRecordedError(
   });
   const note = firstIn(texts, (text) => findNote(notes, text));
   const read = readRunError(error, [...also, { [DIAGNOSIS]: note?.diagnosis }], options);
-  return note?.message.startsWith(read.message) ? { ...read, message: note.message } : read;
+  const layers = [error, ...also].flatMap((each) => layersOf(fieldsIn(each)));
+  const remedy = record ? remedyIn(record, read, layers) : read.remedy;
+  const message = note?.message.startsWith(read.message) ? note.message : read.message;
+  return { ...read, message, remedy };
 }

@@ -148,6 +148,12 @@ export const isSelector = (node: INode): boolean => kindOf(node) === 'modelSelec
 export const callsWorkflow = (node: INode): boolean =>
   /^(?:execute|tool|retriever)Workflow$/.test(kindOf(node)) && !node.disabled;
 
+/** Returns the ID of the sub-workflow that a node calls, or undefined if the ID is missing or an expression. */
+export function workflowIdOf({ parameters: { workflowId } }: INode): string | undefined {
+  const id = (workflowId as { value?: unknown } | undefined)?.value ?? workflowId;
+  return typeof id === 'string' && id !== '' && !id.startsWith('=') ? id : undefined;
+}
+
 const ENDING = ['complete', 'deadLetter', 'fail', 'fanOut', 'handOff', 'retryLater'];
 
 /**

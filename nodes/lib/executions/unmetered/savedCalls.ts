@@ -16,7 +16,7 @@ import {
 import { coverageIn } from '../meteredRuns';
 import { METERING_PLAN } from '../meteringPlan';
 import { addNames, callsOf, type UnmeteredFindings } from './findings';
-import { callsWorkflow } from './paidNodes';
+import { callsWorkflow, workflowIdOf } from './paidNodes';
 import {
   labelOf,
   type PaidNodes,
@@ -140,10 +140,4 @@ export class SavedCalls {
     }
     return names;
   }
-}
-
-/** Returns the ID of the sub-workflow that a node calls, or undefined if the ID is missing or an expression. */
-function workflowIdOf({ parameters: { workflowId } }: INode): string | undefined {
-  const id = (workflowId as { value?: unknown } | undefined)?.value ?? workflowId;
-  return typeof id === 'string' && id !== '' && !id.startsWith('=') ? id : undefined;
 }

@@ -64,6 +64,12 @@ export const N8N_TEXTS = {
   noChatTrigger: ofAiNodes('Workflow must be started from a chat trigger node'),
   noSession: ofAiNodes('No session ID found'),
   noPrompt: ofAiNodes('Expected to find the prompt in an input field called'),
+  noNode: ofWorkflow("Referenced node doesn't exist"),
+  notExecuted: ofWorkflow("hasn't been executed"),
+  noFile: {
+    from: ['n8n-core'],
+    wordings: ['input data to contain a binary file', 'The item has no binary field'],
+  },
 
   // The errors of a Code node whose task runner has failed, whatever its code.
   noRunner: { from: ['n8n'], wordings: ['Task request timed out'] },

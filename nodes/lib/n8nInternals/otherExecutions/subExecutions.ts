@@ -177,14 +177,17 @@ export const workflowStore = (): Partial<WorkflowStore> | undefined =>
   n8nService<WorkflowStore>('WorkflowRepository');
 
 /**
- * Reads the published version of a workflow, or else its draft.
+ * Reads a workflow. The published version of an unpublished workflow is its draft.
  *
  * @throws if n8n's database is unavailable
  */
-export async function readWorkflow(id: string): Promise<StoredWorkflow | undefined> {
+export async function readWorkflow(
+  id: string,
+  version: 'published' | 'draft' = 'published',
+): Promise<StoredWorkflow | undefined> {
   const found = await workflowStore()?.get?.({ id }, { relations: ['activeVersion'] });
   if (!found?.nodes) return undefined;
   const { name, settings, activeVersion } = found;
-  const { nodes, connections } = activeVersion ?? found;
+  const { nodes, connections } = (version === 'published' && activeVersion) || found;
   return { id, name, nodes, connections, settings, isPublished: Boolean(activeVersion) };
 }

@@ -54,6 +54,12 @@ export function isBeforeFallback(context: object, model: string, parent: INode):
 export const recordOf = (context: object): IRunExecutionData | undefined =>
   undeclared(context).runExecutionData;
 
+/** Returns false for a node after the one that the user tests with Execute Step. */
+export function willRun(context: object, node: string): boolean {
+  const { runNodeFilter, destinationNode } = recordOf(context)?.startData ?? {};
+  return runNodeFilter?.includes(node) ?? !destinationNode;
+}
+
 export const flowIn = (record: IRunExecutionData): Readonly<Record<string, unknown>> =>
   record.executionData?.contextData.flow ?? {};
 

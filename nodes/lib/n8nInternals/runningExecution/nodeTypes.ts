@@ -1,7 +1,8 @@
-import type { INodeType, INodeTypes } from 'n8n-workflow';
+import { type INode, type INodeType, type INodeTypes, NodeHelpers } from 'n8n-workflow';
 
 import { memoize } from '../../../../src/internal';
 import { undeclared } from '../access/context';
+import { safely } from '../access/safely';
 
 export type { Run } from '../access/withExecute';
 
@@ -26,4 +27,31 @@ export function replaceNodeTypes(
   const getByNameAndVersion = (name: string, version?: number) => versionsOf(name)(version);
   const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   return Reflect.set(workflow, 'nodeTypes', value);
+}
+
+/** Gives each node the parameters with which it would run: with default values, and without those of hidden fields. */
+export function withDefaults<W extends { readonly nodes: readonly INode[] }>(
+  context: object,
+  workflow: W,
+): W {
+  const registry = undeclared(context).workflow?.nodeTypes;
+  const nodes = workflow.nodes.map((node) => {
+    const parameters = safely(() => {
+      // eslint-disable-next-line no-restricted-properties -- n8n needs the version to find the node's form
+      const { description } = registry?.getByNameAndVersion(node.type, node.typeVersion) ?? {};
+      return (
+        description &&
+        NodeHelpers.getNodeParameters(
+          description.properties,
+          node.parameters,
+          true,
+          false,
+          node,
+          description,
+        )
+      );
+    });
+    return { ...node, parameters: parameters ?? node.parameters };
+  });
+  return { ...workflow, nodes };
 }

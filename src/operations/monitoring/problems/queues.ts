@@ -23,6 +23,7 @@ import {
   type ProblemKind,
   type RuleContext,
   type RuleResult,
+  type SubjectResult,
 } from './kind';
 
 /** The problems of a queue. */
@@ -91,6 +92,13 @@ export const QUEUE_PROBLEMS = {
     description: 'Tasks were dead-lettered, other than those that a user stopped',
     alert: { label: 'Dead Letters', unit: 'All its dead letters' },
     queueStatus: 'Dead letters',
+  },
+  worker_mistake: {
+    severity: 'warning',
+    of: 'queue',
+    rule: (context) => watchedQueues(context).flatMap(workerMistakes),
+    description: 'The check of a published worker has found a mistake',
+    doctor: { level: 'warning', check: 'worker_mistake' },
   },
   paused: {
     severity: 'warning',
@@ -326,6 +334,21 @@ function failing(seen: QueueSnapshot, { deadLetters: scans }: RuleContext): Rule
     hint: `${adviceFor(error, 'Open the failed executions in n8n, fix the cause, then retry.')} A task is dead-lettered when it reaches Max Attempts.`,
     since,
   };
+}
+
+function workerMistakes({ queue: name, vhost, faulty = [] }: QueueSnapshot): SubjectResult[] {
+  return faulty.flatMap(({ workflow, mistakes }) =>
+    mistakes.map(({ problem, remedy }, at) => ({
+      name,
+      vhost,
+      part: `${workflow.id} ${at}`,
+      workflowId: workflow.id,
+      condition: 'problem',
+      text: `The worker of queue "${name}" has a mistake.`,
+      detail: `In the workflow "${workflow.name}": ${problem}`,
+      hint: `${remedy} Then publish the workflow.`,
+    })),
+  );
 }
 
 function paused({ queue, paused, consumers }: QueueSnapshot): RuleResult {

@@ -113,6 +113,14 @@ const CASES: Record<ProblemType, Partial<Snapshot>> = {
   stalled: queue({ ready: 3 }),
   dead_letters: queue({ deadLetters: 2 }),
   paused: queue({ consumers: 0, paused: { by: 'ada', at: SINCE, triggers: 1, confirmed: 1 } }),
+  worker_mistake: queue({
+    faulty: [
+      {
+        workflow: { id: 'w1', name: 'Leads' },
+        mistakes: [{ problem: '"Agent" reads "Settings".', remedy: 'Send it.', isCertain: true }],
+      },
+    ],
+  }),
   too_many_tasks: queue({ ready: 1001 }),
   tasks_too_old: queue({ oldest: 7200 }),
   lanes_exhausted: queue({ overflowShortage: 'all_in_use' }),

@@ -1,6 +1,6 @@
 import type { AINodeConnectionType } from 'n8n-workflow';
 
-import type { CredentialReference } from '../../n8n/n8nRecords';
+import type { CredentialReference, WorkflowDraft } from '../../n8n/n8nRecords';
 import type { SwarmWorld } from '../../n8n/swarmWorld';
 import { draft, nodesOf, publish, type Link, type NodeDraft } from '../../nodes/workflowNodes';
 import { availableVersion } from './availableVersion';
@@ -107,17 +107,25 @@ export class Flow {
     this.links.push({ from: this.last ?? '', ...link });
   }
 
-  /** Builds and publishes a sub-workflow, and returns its ID. */
-  async subWorkflow(build: (flow: Flow) => unknown): Promise<string> {
+  /**
+   * Builds and publishes a sub-workflow, and returns its ID.
+   *
+   * @param inputs the parameters of its trigger, which by default accepts all data
+   */
+  async subWorkflow(build: (flow: Flow) => unknown, inputs?: Part['parameters']): Promise<string> {
     const flow = new Flow(this.stage, 'Add two and two.');
     flow.effectScope = this.effectScope;
-    flow.append(flow.node.called());
+    flow.append({ ...flow.node.called(), ...(inputs && { parameters: inputs }) });
     await build(flow);
     return await flow.publish();
   }
 
   /** Publishes the workflow, with `trigger` connected to its first node, and returns its ID. */
   async publish(trigger?: NodeDraft, settings = {}): Promise<string> {
+    return (await publish(this.stage.world.n8n, await this.draft(trigger, settings))).id;
+  }
+
+  async draft(trigger?: NodeDraft, settings = {}): Promise<WorkflowDraft> {
     const { stage, parts, links } = this;
     const nodes = await Promise.all(
       parts.map(async ({ credential: type, ...node }) =>
@@ -125,13 +133,12 @@ export class Flow {
       ),
     );
     const start = trigger && { from: trigger.name, to: parts[0]?.name ?? '' };
-    const made = draft(
+    return draft(
       trigger ? stage.name : 'Sub-workflow',
       trigger ? [trigger, ...nodes] : nodes,
       start ? [start, ...links] : links,
       settings,
     );
-    return (await publish(stage.world.n8n, made)).id;
   }
 
   private add(part: Part): string {

@@ -1,0 +1,30 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { counted, readDashboardUrl } from '../../src/internal';
+import { requireRedis } from '../AgentSwarm/credentials';
+import { readBrokerSettings } from '../lib/forms/credentials';
+import { hintOnce } from '../lib/forms/hints';
+import type { SentGroup } from './types';
+
+/** Shown below n8n's fixed heading "Waiting for input". The editor cannot fill in values from the execution here. */
+export const WAITING_TOOLTIP =
+  'The tasks are running, and no input is needed. The workflow continues when they have ended.';
+
+/** Shows above the output of the suspended node how many tasks it waits for, and where to watch them. Never rejects. */
+export async function showRunning(
+  context: IExecuteFunctions,
+  groups: readonly SentGroup[],
+): Promise<void> {
+  const tasks = groups.reduce((sum, { positions }) => sum + positions.length, 0);
+  const url = await findDashboard(context).catch(() => undefined);
+  const where = url
+    ? `<a href="${url}swarm?id=${encodeURIComponent(groups[0]?.id ?? '')}" target="_blank">Follow this swarm in the dashboard</a>`
+    : 'To follow the swarm, open the dashboard (agent-swarm serve).';
+  hintOnce(context, `Running ${counted(tasks, 'task')}. ${where}`);
+}
+
+async function findDashboard(context: IExecuteFunctions): Promise<string | undefined> {
+  const { vhost } = await readBrokerSettings(context);
+  const withRedis = await requireRedis(context);
+  return await withRedis((redis) => readDashboardUrl(redis, vhost));
+}

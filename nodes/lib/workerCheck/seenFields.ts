@@ -1,0 +1,42 @@
+import { fieldsIn } from '../../../src/internal';
+
+/** The keys whose own fields tell the shapes of items apart. */
+const WRAPPERS = ['data', 'result', 'swarm'];
+/** Bounds the memory of a trigger whose tasks use values as keys. */
+const MAX_FIELDS = 5000;
+
+/** The names of the fields that some items have had. It keeps no values. */
+export class SeenFields {
+  private readonly paths = new Set<string>();
+
+  /** @param isComplete whether the added items are all that there will be, as in a sender's test */
+  constructor(
+    items: readonly unknown[] = [],
+    readonly isComplete = false,
+  ) {
+    for (const item of items) this.add(item);
+  }
+
+  add(item: unknown): void {
+    if (this.paths.size >= MAX_FIELDS) return;
+    const fields = fieldsIn(item);
+    this.paths.add('');
+    for (const name in fields) {
+      this.paths.add(keyOf([name]));
+      if (!WRAPPERS.includes(name)) continue;
+      for (const [inner, value] of Object.entries(fieldsIn(fields[name])))
+        if (name !== 'swarm' || value != null) this.paths.add(keyOf([name, inner]));
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.paths.size === 0;
+  }
+
+  /** Whether any item has had a field, or a field of one of `WRAPPERS`. The empty path stands for the item itself. */
+  has(...path: readonly string[]): boolean {
+    return this.paths.has(keyOf(path)) || (path.length > 0 && this.paths.size >= MAX_FIELDS);
+  }
+}
+
+const keyOf = (path: readonly string[]): string => path.map((name) => `\0${name}`).join('');

@@ -1,0 +1,147 @@
+import type { IExecuteFunctions, INode } from 'n8n-workflow';
+
+import {
+  describeMistake,
+  type DispatchRequest,
+  fieldsIn,
+  getOrInsert,
+  workflowsConsuming,
+  ownValueAt,
+  type WithRedis,
+  withRedisIfFast,
+  type WorkerMistake,
+} from '../../../src/internal';
+import { needsFields } from '../executions/taskRows';
+import { nodeError } from '../forms/errors';
+import { hintOnce } from '../forms/hints';
+import { readItemShape } from '../forms/itemShape';
+import { nameIn } from '../forms/queueFields';
+import { isTaskTrigger } from '../n8nInternals/access/triggerType';
+import { outputOf } from '../n8nInternals/otherExecutions/executionRecord';
+import { readWorkflow } from '../n8nInternals/otherExecutions/subExecutions';
+import { runningWorkflow } from '../n8nInternals/runningExecution/execution';
+import { checkWorker } from './checkWorker';
+import { spell } from './expressions';
+import { SeenFields } from './seenFields';
+import type { FindEarlier } from './shapes';
+import { changedNodes, loadWorker, type Worker } from './worker';
+
+/* A test in the editor sends real tasks to the published worker, so the worker is checked first, with those tasks. */
+
+type Request = Pick<DispatchRequest, 'to' | 'ref' | 'data'>;
+
+export interface TestedWorkers {
+  /** The warnings to show above the sender's output. */
+  readonly warnings: readonly string[];
+  /** The workers that this n8n runs. */
+  readonly workers: readonly Worker[];
+}
+
+/**
+ * Checks the workers of the queues that a test sends to. Finds nothing for an exchange, or while Redis is unavailable.
+ *
+ * @throws NodeOperationError if every task for a queue must meet a mistake
+ */
+export async function checkBeforeTest(
+  context: IExecuteFunctions,
+  withRedis: WithRedis,
+  requests: readonly Request[],
+): Promise<TestedWorkers> {
+  const byQueue = new Map<string, Request[]>();
+  for (const request of requests) {
+    if (request.to.kind === 'queue') getOrInsert(byQueue, request.to.queue, () => []).push(request);
+  }
+  const [warnings, workers] = [new Set<string>(), [] as Worker[]];
+  for (const [queue, own] of byQueue) {
+    const consumers = await withRedisIfFast(withRedis, (redis) => workflowsConsuming(redis, queue));
+    for (const { workflow, mistakes: reported } of consumers ?? []) {
+      const { worker, notice } = await readPublished(context, workflow.id ?? '', queue);
+      // The trigger of another n8n installation has checked its worker itself.
+      const mistakes = worker
+        ? checkWorker(worker, { seen: fieldsFor(worker, own), findEarlier: finderOf(context) })
+        : reported;
+      // If several workflows share the queue, a task may go to another one.
+      if (consumers?.length === 1) refuseCertain(context, mistakes, notice);
+      for (const mistake of mistakes) warnings.add(describeMistake(mistake));
+      if (notice) warnings.add(notice);
+      if (worker) workers.push(worker);
+    }
+  }
+  return { warnings: [...warnings], workers };
+}
+
+/** Like `checkBeforeTest`, for a node that shows the warnings at once. */
+export async function warnOrRefuse(...given: Parameters<typeof checkBeforeTest>): Promise<void> {
+  const { warnings } = await checkBeforeTest(...given);
+  for (const warning of warnings) hintOnce(given[0], warning, 'warning');
+}
+
+/**
+ * @param more a sentence to add after the remedies
+ * @throws NodeOperationError if a mistake is certain
+ */
+export function refuseCertain(
+  context: IExecuteFunctions,
+  mistakes: readonly WorkerMistake[],
+  more = '',
+): void {
+  const [first, ...others] = mistakes.filter(({ isCertain }) => isCertain);
+  if (!first) return;
+  throw nodeError(context.getNode(), {
+    message: `No task was sent: ${first.problem}`,
+    description: [first.remedy, ...others.map(describeMistake), more].join(' ').trim(),
+  });
+}
+
+/** Reads a published worker from n8n's database, with a notice if its draft differs. */
+async function readPublished(
+  context: IExecuteFunctions,
+  id: string,
+  queue: string,
+): Promise<{ worker?: Worker | undefined; notice?: string }> {
+  const isTrigger = ({ type, parameters }: INode) =>
+    isTaskTrigger(type) && nameIn(parameters.queue) === queue;
+  const read = (version: 'published' | 'draft') => readWorkflow(id, version).catch(() => undefined);
+  const published = await read('published');
+  const worker = published?.isPublished && (await loadWorker(context, published, isTrigger));
+  if (!worker) return {};
+  // The canvas may have changes that are not even saved.
+  const canvas = context.getWorkflow().id === id ? runningWorkflow(context) : undefined;
+  const graph = canvas ?? (await read('draft'));
+  const draft = graph && (await loadWorker(context, graph, isTrigger, 'draft'));
+  const [changed, ...others] = draft ? changedNodes(worker, draft) : [`"${worker.trigger.name}"`];
+  if (!graph || changed === undefined) return { worker };
+  const nodes = `${changed}${others.length > 0 ? ' and other nodes' : ''}`;
+  const notice = `Your changes to ${nodes} are not published, and tasks run on the published version of "${published.name}". Publish to use them.`;
+  return { worker, notice };
+}
+
+/** Returns the fields that the trigger would output for these requests. */
+function fieldsFor({ trigger }: Worker, requests: readonly Request[]): SeenFields {
+  const shape = readItemShape(trigger);
+  const items = requests.map(({ ref, data }) => {
+    const fields = { task_id: 'any', intent: 'any', ref };
+    if (shape === 'task') return { ...fields, data };
+    const hasFields = shape === 'item_and_fields' || needsFields({ ref, data });
+    return { ...fieldsIn(data), ...(hasFields && { swarm: fields }) };
+  });
+  // A conversation and a schema's defaults add fields.
+  const addsFields = ['conversations', 'dataValidation'].some((group) =>
+    ownValueAt(trigger.parameters, ['options', group]),
+  );
+  return new SeenFields(items, !addsFields);
+}
+
+/** Looks for a field in the items from which the sender's first input item has come. */
+function finderOf(context: IExecuteFunctions): FindEarlier {
+  const sender = context.getNode().name;
+  return (field) => {
+    const proxy = context.getWorkflowDataProxy(0);
+    const source = context
+      .getParentNodes(sender)
+      .find(({ name }) => Object.hasOwn(outputOf(proxy, name)?.paired(0)?.json ?? {}, field));
+    if (!source) return undefined;
+    const key = /^[a-z_]\w*$/i.test(field) ? field : JSON.stringify(field);
+    return `In "${sender}", set Data to {{ { ...$json, ${key}: ${spell(source.name, [field])} } }}.`;
+  };
+}
