@@ -87,7 +87,12 @@ async function workflowOf(
     ...inTurn(trigger.name, agent.name),
     { from: model.name, to: agent.name, as: 'ai_languageModel' as const },
   ];
-  return draft(queue, [trigger, { ...agent, onError: undefined }, model], links);
+  // The built-in trigger outputs the whole message.
+  const text = (agent.parameters.text as string)
+    .replace('$json.swarm.task_id', '$json.task_id')
+    .replace('$json.text', '$json.data.text');
+  const parameters = { ...agent.parameters, text };
+  return draft(queue, [trigger, { ...agent, parameters, onError: undefined }, model], links);
 }
 
 interface Turn {

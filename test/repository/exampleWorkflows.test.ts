@@ -4,6 +4,7 @@ import { getChildNodes, type INodeTypeDescription } from 'n8n-workflow';
 import { agentSwarmDescription } from '../../nodes/AgentSwarm/description';
 import { monitorTriggerDescription } from '../../nodes/AgentSwarmMonitorTrigger/description';
 import { triggerDescription } from '../../nodes/AgentSwarmTrigger/description';
+import { checkWorker } from '../../nodes/lib/workerCheck/checkWorker';
 import { rateLimitedChatModelDescription } from '../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../nodes/RunInParallel/description';
 import { readExample } from '../../scripts/demo/workflows';
@@ -38,6 +39,15 @@ describe.each(listFolder(FOLDER).filter((file) => file.endsWith('.json')))(
         expect(node.typeVersion).toBe(NEWEST_VERSION);
         expect(formProblems(node, description)).toEqual([]);
       }
+    });
+
+    it('has no mistake that the check of a worker finds', async () => {
+      const workflow = await readExample(file);
+      const triggers = workflow.nodes.filter(({ type }) => type.endsWith('.agentSwarmTrigger'));
+      const found = triggers.flatMap((trigger) =>
+        checkWorker({ workflow, trigger, callees: new Map() }),
+      );
+      expect(found).toEqual([]);
     });
 
     it('has exactly one trigger that can be run with a click', async () => {

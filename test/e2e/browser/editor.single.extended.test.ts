@@ -210,14 +210,14 @@ test('with defaults, an agent processes a list under a daily budget, and the res
     });
     await buildBudgetedList(page, () => chooseCredentials(page, world.credentials), openAiApi);
     const results = await runBudgetedList(page, world);
-    expect(results.map(({ state }) => state)).toEqual(Array(5).fill('done'));
-    expect(results[0]?.result).toContain('Hello, Jay Gatsby');
-    const costs = results.map(({ usage = '' }) => Number(/cost_usd\W+([\d.e-]+)/.exec(usage)?.[1]));
-    expect(Math.min(...costs)).toBeGreaterThan(0);
-    const spent = expect.closeTo(
-      costs.reduce((sum, cost) => sum + cost),
-      9,
-    );
+    expect(results).toHaveLength(5);
+    expect(results[0]).toEqual({ output: 'Hello, Jay Gatsby' });
+    const summary = await output(page)
+      .getByText(/^5 done, \$/)
+      .innerText();
+    const cost = Number(/\$([\d.]+\d)/.exec(summary)?.[1]);
+    expect(cost).toBeGreaterThan(0);
+    const spent = expect.closeTo(cost, 4);
     const budgets = await withRedis(world.redis, (redis) => readCurrentBudgets(redis, 0));
     expect(budgets).toContainEqual(expect.objectContaining({ limit_usd: 10, spent_usd: spent }));
   } finally {

@@ -107,7 +107,12 @@ async function runUntil(total: number, summary: RegExp): Promise<void> {
   await page.getByText('Workflow executed successfully').waitFor();
   await openNode(page, PARALLEL);
   await output(page).getByText(summary).waitFor();
-  await output(page).getByText('ran on the published version of "Summarise leads"').waitFor();
+  // The worker is published as it is on the canvas, and has no mistake.
+  expect(
+    await output(page)
+      .getByText(/not published| reads /)
+      .count(),
+  ).toBe(0);
   await closeForm(page);
 }
 
@@ -158,7 +163,7 @@ test('a list job erases no cell when it is tested too early or rows fail, and a 
   // Remove the first run's notification, which would be taken for that of the second.
   await page.reload();
   await openNode(page, 'AI Agent');
-  const prompt = '{{ $json.data.company }}: {{ $json.data.notes.slice(0, 200) }}';
+  const prompt = '{{ $json.company }}: {{ $json.notes.slice(0, 200) }}';
   const field = page.getByTestId('parameter-input-text').locator('.cm-content').first();
   // If part of the old expression remains, every task fails with a syntax error.
   await eventually(async () => {

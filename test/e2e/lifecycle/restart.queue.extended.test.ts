@@ -322,14 +322,11 @@ describe('Run in Parallel', () => {
   }
 
   test.each(VERSIONS.slice(1))(
-    'a manual execution of node version %s returns the results of its tasks, and says which workflow ran them',
+    'a manual execution of node version %s returns the results of its tasks, and counts them',
     async (version) => {
       expect(await testByHand('lines', version)).toEqual({
         found: ['a', 'b', 'c'].map((ref) => [ref, 'done', { read: ref }]),
-        hints: expect.arrayContaining([
-          '3 done',
-          expect.stringContaining('ran on the published version of "lines"'),
-        ]),
+        hints: ['3 done'],
       });
     },
   );

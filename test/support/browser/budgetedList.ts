@@ -24,8 +24,8 @@ import {
 import { publishAndRun, START } from './parallelSteps';
 
 /*
- * Builds a beginner's workflow by clicking through the editor: an agent processes a list under a daily budget, and each
- * result includes its cost.
+ * Builds a beginner's workflow by clicking through the editor: an agent processes a list under a daily budget, and the
+ * output shows the results with their cost.
  */
 
 const QUEUE = 'customers';
@@ -38,10 +38,12 @@ const LIMITER = 'Rate-Limited Chat Model';
 /** Selects the credentials that n8n has not filled in on the open form. */
 type Select = () => Promise<void>;
 
+/** @param name where the release's trigger outputs a row's name */
 export async function buildBudgetedList(
   page: Page,
   selectCredentials: Select,
   openAiApi: CredentialReference,
+  name = '$json.name',
 ): Promise<void> {
   await addListAndRunInParallel(page, selectCredentials);
   await addTrigger(page);
@@ -49,7 +51,7 @@ export async function buildBudgetedList(
   await addOption(page, 'Budget', /^Max Cost per Day/);
   await typeName(page, 'queue', QUEUE);
   await closeForm(page);
-  await addAgent(page);
+  await addAgent(page, name);
   await addModel(page, AGENT, MODEL, openAiApi);
 }
 
@@ -67,7 +69,7 @@ export async function buildWithVersion21(
   await selectCredentials();
   await typeName(page, 'queue', QUEUE);
   await closeForm(page);
-  await addAgent(page);
+  await addAgent(page, '$json.data.name');
   await openModelPanel(page, AGENT);
   await addNode(page, LIMITER, true);
   await addOption(page, 'Budget', /^Max Cost per Day/);
@@ -95,12 +97,12 @@ async function addListAndRunInParallel(page: Page, selectCredentials: Select): P
   await closeForm(page);
 }
 
-async function addAgent(page: Page): Promise<void> {
+async function addAgent(page: Page, name: string): Promise<void> {
   await moveBelow(page, TRIGGER, START);
   await goOnFrom(page, TRIGGER);
   await addNode(page, AGENT);
   await choose(page, 'promptType', 'Define below');
-  await typeInto(page, 'text', 'Greet {{ $json.data.name }}');
+  await typeInto(page, 'text', `Greet {{ ${name} }}`);
   await closeForm(page);
 }
 

@@ -80,7 +80,7 @@ export async function buildParallelLine(
   await typeName(page, 'queue', QUEUE);
   await closeForm(page);
   await moveBelow(page, 'Agent Swarm Trigger', START);
-  await chain('Agent Swarm Trigger', 'Agent', 'Answer: {{ $json.ref }}');
+  await chain('Agent Swarm Trigger', 'Agent', 'Answer: {{ $json.text }}');
   await addModel(page, 'Agent', MODEL, openAiApi);
 }
 

@@ -4,7 +4,7 @@ import { startProvider } from '../llm/provider';
 import { untilWithBackoff } from '../time/until';
 import { publish } from '../nodes/workflowNodes';
 
-/** Runs the quickstart's workflow with a mock provider, and asserts that each review gets its result and its cost. */
+/** Runs the quickstart's workflow with a mock provider, and asserts that each review gets its result, and that the cost is shown. */
 export async function expectFirstSwarmToRun(
   n8n: RunningN8n,
   credentials: Credentials,
@@ -29,14 +29,12 @@ export async function expectFirstSwarmToRun(
     const outputOf = (node: string) => runData[node]?.[0]?.data?.main?.[0]?.map(({ json }) => json);
     expect(provider.calls).toHaveLength(5);
     expect(outputOf('Run in Parallel')).toHaveLength(5);
-    expect(outputOf('Run in Parallel')).toMatchObject(
-      (outputOf('Sample Reviews') ?? []).map((review) => ({
-        data: review,
-        state: 'done',
-        result: { text: `About: ${review.text as string}` },
-        usage: { cost_usd: expect.any(Number) },
-      })),
+    expect(outputOf('Run in Parallel')).toEqual(
+      outputOf('Sample Reviews')?.map(({ text }) => ({ text: `About: ${text as string}` })),
     );
+    expect(runData['Run in Parallel']?.[0]?.hints).toMatchObject([
+      { message: expect.stringMatching(/^5 done, \$0\.\d+/) },
+    ]);
   } finally {
     await provider.stop();
   }

@@ -321,7 +321,12 @@ test("two-providers.json falls back to the second provider while the first provi
   const workflow = await examples.publish(
     'two-providers.json',
     {
-      'Primary Model': { rateLimit: byName('first choice'), limits: { requestsPerMinute: 1 } },
+      'Primary Model': {
+        ...(await optionsOf('two-providers.json', 'Primary Model', {
+          rateLimit: byName('first choice'),
+        })),
+        limits: { requestsPerMinute: 1 },
+      },
     },
     { anthropicApi },
   );
@@ -436,7 +441,11 @@ test.each([
     const workflow = draft(
       queue,
       [
-        node.trigger(queue, { initialBackoffSeconds: 0.05, retryFrom: 'trigger' }),
+        node.trigger(queue, {
+          initialBackoffSeconds: 0.05,
+          retryFrom: 'trigger',
+          itemShape: 'item_and_fields',
+        }),
         { ...agent, name: 'Root' },
         { ...model, credentials: { openAiApi: world.openAi } },
         calculator(),

@@ -3,7 +3,7 @@ import { startFaultProxy } from '../../../support/network/faultProxy';
 import type { SavedWorkflow } from '../../../support/n8n/n8nRecords';
 import { eventuallyWithBackoff } from '../../../support/time/until';
 import { useSharedN8n } from '../../../support/n8n/useSharedN8n';
-import { exampleRunner } from './exampleRunner';
+import { exampleRunner, optionsOf } from './exampleRunner';
 
 // Runs the example workflows that have no agent, unchanged except for credentials, URLs and shorter delays.
 const world = useSharedN8n({
@@ -27,7 +27,7 @@ test('webhook-to-queue.json returns 202 once queued, 400 for invalid input, and 
   const workflow = await examples.publish(
     'webhook-to-queue.json',
     {
-      Dispatch: { options: { maxQueueLength: LIMIT } },
+      Dispatch: await optionsOf('webhook-to-queue.json', 'Dispatch', { maxQueueLength: LIMIT }),
       // Point the example's trigger node (Worker) at another queue, so that the dispatched tasks are not consumed.
       Worker: { queue: byName('elsewhere') },
     },
@@ -96,7 +96,7 @@ describe('approval.json', () => {
   beforeAll(async () => {
     const { witness, provider } = world;
     provider.configure({ answer: ({ taskId }) => `Draft of ${taskId}` });
-    const id = "{{ $('Drafts').first().json.task_id }}";
+    const id = "{{ $('Drafts').first().json.swarm.task_id }}";
     workflow = await examples.publish('approval.json', {
       Drafts: { prefetch: 1 },
       'Request Approval': { url: `=${witness.url}/effects/ask-${id}` },

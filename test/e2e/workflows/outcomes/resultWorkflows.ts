@@ -3,6 +3,7 @@ import type { IDataObject } from 'n8n-workflow';
 import type { TaskReport } from '../../../../src/engine/tasks/lookup/getTask';
 import type { SharedN8nFixture } from '../../../support/n8n/useSharedN8n';
 import { atVersion } from '../../../support/nodes/nodeParameters';
+import { asReports } from '../../../support/nodes/nodeParameters';
 import { NEWEST_VERSION } from '../../../support/nodes/nodeVersions';
 import {
   builtIn,
@@ -52,7 +53,7 @@ export function resultWorkflows(world: SharedN8nFixture) {
     name: 'Run in Parallel',
     type: 'n8n-nodes-agent-swarm.runInParallel',
     typeVersion: NEWEST_VERSION,
-    parameters: { queue, ...more },
+    parameters: asReports({ queue, ...more }),
     credentials: world.credentials,
   });
 
