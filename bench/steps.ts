@@ -5,7 +5,7 @@ import {
   buildWithVersion21,
   runBudgetedList,
 } from '../test/support/browser/budgetedList';
-import { closeForm, ndvOf } from '../test/support/browser/editorSteps';
+import { closeForm, ndvOf, output } from '../test/support/browser/editorSteps';
 import { openEditor } from '../test/support/browser/editor';
 import { startOwning } from '../test/support/process/owned';
 import { n8nVersion } from '../test/support/process/programs';
@@ -14,6 +14,7 @@ import { unpackRelease } from '../test/support/releases/release';
 import { runMain } from '../test/support/process/runMain';
 import { REPOSITORY, startSwarmWorld } from '../test/support/n8n/swarmWorld';
 import { readOptions } from './shared/benchmark';
+import { measureConversion } from './steps/conversion';
 import { enterCredential, type Forms, setLimits } from './steps/setUp';
 
 /*
@@ -22,6 +23,8 @@ import { enterCredential, type Forms, setLimits } from './steps/setUp';
  * then limit its cost and attempts, and that create a credential, are counted separately.
  *
  * Compares the current build with releases 1.2.0 and 1.1.0. `--beside <folder>` adds a build with the forms of 1.2.0.
+ *
+ * Also counts the edits that convert a loop, and reports what happens if each of them is forgotten.
  */
 
 const { beside, json } = readOptions({ beside: '' });
@@ -69,7 +72,14 @@ async function measure(packDist: string, build: typeof buildBudgetedList, forms?
     await page.addInitScript(COUNT_STEPS);
     await build(page, () => selectMissingCredentials(page), openAiApi);
     const rows = await runBudgetedList(page, world);
-    const priced = rows.filter(({ result, usage }) => result && usage?.includes('cost_usd'));
+    // The current build shows the cost of all rows above them.
+    const hasTotal =
+      (await output(page)
+        .getByText(/^\d+ done, \$/)
+        .count()) > 0;
+    const priced = rows.filter((row) =>
+      hasTotal && row.output ? true : row.result && row.usage?.includes('cost_usd'),
+    );
     const nodes = await page.getByTestId('canvas-node').count();
     const built = { steps, nodes, results_with_cost: priced.length, stop };
     if (!forms) return built;
@@ -89,13 +99,20 @@ async function measure(packDist: string, build: typeof buildBudgetedList, forms?
   return figures;
 }
 
+const buildWithData: typeof buildBudgetedList = (page, select, openAiApi) =>
+  buildBudgetedList(page, select, openAiApi, '$json.data.name');
+
 runMain(async () => {
   const result = {
     current: await measure(REPOSITORY, buildBudgetedList, 'current'),
-    previous: await measure(await unpackRelease('1.2.0'), buildBudgetedList, '1.2.0'),
+    previous: await measure(await unpackRelease('1.2.0'), buildWithData, '1.2.0'),
     release: await measure(await unpackRelease('1.1.0'), buildWithVersion21),
-    ...(beside && { beside: await measure(beside, buildBudgetedList, '1.2.0') }),
+    ...(beside && { beside: await measure(beside, buildWithData, '1.2.0') }),
   };
+  const conversion = await measureConversion();
   if (!json) console.table(result);
-  console.log(JSON.stringify({ bench: 'steps', settings: { n8n: n8nVersion() }, ...result }));
+  if (!json) console.table(conversion.forgotten);
+  console.log(
+    JSON.stringify({ bench: 'steps', settings: { n8n: n8nVersion() }, ...result, conversion }),
+  );
 });

@@ -139,7 +139,7 @@ export interface Results {
   steps: Record<
     'current' | 'previous',
     Figures<'steps' | 'nodes' | 'limit_steps' | 'credential_steps'>
-  >;
+  > & { conversion: Figures<'edits' | 'errors' | 'wrong_cells'> };
   list: Record<
     'ours' | 'loop' | 'agent_batches',
     Figures<'rows_done' | 'seconds' | 'mails_repeated' | 'paid_vs_needed'>

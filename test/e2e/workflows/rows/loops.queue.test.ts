@@ -1,0 +1,3 @@
+import { compareWithLoop, MAIN_BODIES } from './compareWithLoop';
+
+compareWithLoop(MAIN_BODIES);
