@@ -12,7 +12,6 @@ import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
 import { parallelOutputField } from '../lib/forms/parallelOutput';
 import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
-import { WAITING_TOOLTIP } from './progress';
 
 const {
   joinIntent: _intent,
@@ -104,7 +103,9 @@ export const runInParallelDescription: INodeTypeDescription = {
   outputs: `={{ ${JSON.stringify(versionsWith('hasFailedOutput'))}.includes($nodeVersion) ? ${JSON.stringify(DONE_AND_FAILED)} : ['main'] }}`,
   documentationUrl: manualPage('reference/nodes/run-in-parallel.md'),
   credentials: swarmCredentials,
-  waitingNodeTooltip: WAITING_TOOLTIP,
+  // n8n shows this below its fixed heading "Waiting for input", and cannot fill in values from the execution.
+  waitingNodeTooltip:
+    'The tasks are running, and no input is needed. The workflow continues when they have ended.',
   webhooks: [
     {
       name: 'default',

@@ -6,10 +6,6 @@ import { readBrokerSettings } from '../lib/forms/credentials';
 import { hintOnce } from '../lib/forms/hints';
 import type { SentGroup } from './types';
 
-/** Shown below n8n's fixed heading "Waiting for input". The editor cannot fill in values from the execution here. */
-export const WAITING_TOOLTIP =
-  'The tasks are running, and no input is needed. The workflow continues when they have ended.';
-
 /** Shows above the output of the suspended node how many tasks it waits for, and where to watch them. Never rejects. */
 export async function showRunning(
   context: IExecuteFunctions,

@@ -51,7 +51,7 @@ const boldPathsOf = (properties: readonly INodeProperties[]) =>
   pathsOf(properties).map((path) => `**${path.replace(/(?<=Initial Limits) > .*/, '')}**`);
 
 describe('the node reference', () => {
-  const { properties } = agentSwarmDescription;
+  const { properties = [] } = NODE_PAGES.get('reference/nodes/agent-swarm.md') ?? {};
   const choicesOf = (fields: INodeProperties[], name: string) =>
     fields.find((field) => field.name === name)?.options as INodePropertyOptions[];
   const shownFor = (fields: INodeProperties[], name: string, { value }: INodePropertyOptions) =>

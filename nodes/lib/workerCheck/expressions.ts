@@ -19,21 +19,13 @@ export interface ItemRead {
 
 const CODE_PARAMETERS = ['jsCode', 'pythonCode', 'functionCode'];
 
-const QUOTED = String.raw`'((?:\\.|[^'\\\n])*)'|"((?:\\.|[^"\\\n])*)"|\`([^\`$\n]*)\``.replaceAll(
-  '\\`',
-  '`',
-);
+const QUOTED = String.raw`'((?:\\.|[^'\\\n])*)'|"((?:\\.|[^"\\\n])*)"|\x60([^\x60$\n]*)\x60`;
 const ONE_ITEM = String.raw`(?:item\b|(?:first|last|itemMatching|pairedItem)\([^()]{0,40}\)|all\(\)(?:\[\d+\])?)`;
-const SOURCE = new RegExp(
-  [
-    String.raw`(?<![\w$])[$_]\( ?(?:${QUOTED}) ?\)\??\.${ONE_ITEM}`,
-    String.raw`(?<![\w$])[$_]node\[(?:${QUOTED})\](?=\??\.(?:json|binary)\b)`,
-    String.raw`\$items\( ?(?:${QUOTED})`,
-    String.raw`\$input\.${ONE_ITEM}`,
-    String.raw`(?<![\w$])(?=\$json\b)\$`,
-  ].join('|'),
-  'g',
-);
+const BY_CALL = String.raw`(?<![\w$])[$_]\( ?(?:${QUOTED}) ?\)\??\.${ONE_ITEM}`;
+const BY_INDEX = String.raw`(?<![\w$])[$_]node\[(?:${QUOTED})\](?=\??\.(?:json|binary)\b)`;
+const BY_ITEMS = String.raw`\$items\( ?(?:${QUOTED})`;
+const INPUT = String.raw`\$input\.${ONE_ITEM}|(?<![\w$])(?=\$json\b)\$`;
+const SOURCE = new RegExp(`${BY_CALL}|${BY_INDEX}|${BY_ITEMS}|${INPUT}`, 'g');
 const JSON_KEY = /(?:\??\.)?json\b/y;
 const STEP = new RegExp(
   String.raw`\??\.([\p{L}_$][\p{L}\p{N}_$]*)|(?:\?\.)?\[ ?(?:${QUOTED}) ?\]`,

@@ -1,4 +1,5 @@
 import { DAY_MS } from '../../base/core/time';
+import { urlIn } from '../../base/core/values/urls';
 import type { RedisClient } from '../../base/redis/client';
 
 /*
@@ -16,9 +17,8 @@ interface StoredUrl {
 
 /** Returns the folder of an HTTP URL, ending with a slash. It has no character that would need escaping in HTML. */
 export function baseUrlOf(address: string): string | undefined {
-  if (!URL.canParse('.', address)) return undefined;
-  const { origin, pathname } = new URL('.', address);
-  const base = origin + pathname;
+  const folder = urlIn('.', address);
+  const base = folder ? folder.origin + folder.pathname : '';
   return /^https?:\/\/[\w.:[\]/~%-]+$/.test(base) ? base : undefined;
 }
 

@@ -207,7 +207,11 @@ function operationForm(version: number, resource: string, operation: string): IN
       show?.resource?.includes(resource) &&
       show.operation?.includes(operation),
   );
-  return shown.filter((field) => shown.find(({ name }) => name === field.name) === field);
+  // A field that has moved to Options has an invisible twin.
+  const variantOf = (name: string) =>
+    shown.find((field) => field.name === name && field.type !== 'hidden') ??
+    shown.find((field) => field.name === name);
+  return shown.filter((field) => variantOf(field.name) === field);
 }
 
 /** Lists the form fields of each node and operation: those of the legacy versions together, then each later version. */

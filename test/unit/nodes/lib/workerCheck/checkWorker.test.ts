@@ -57,7 +57,7 @@ function check(line: NodeDraft[], around: Around = {}): string[] {
   );
 }
 
-const one = (pattern: RegExp) => [expect.stringMatching(pattern)];
+const one = (pattern: RegExp): unknown[] => [expect.stringMatching(pattern)];
 
 test.each<[string, string | undefined, string[]]>([
   ['$json.a.b', undefined, ['a', 'b']],
