@@ -53,7 +53,7 @@ export const FORMS: Pictures = {
   'form-dispatch': formOf({
     node: dispatch('documents', {}),
     input: { text: 'Invoices are due in 30 days.' },
-    labels: ['Resource', 'Intent'],
+    labels: ['Resource', 'Options'],
   }),
   'form-idempotency-key': formOf({
     node: dispatch('orders', { deduplicateBy: 'task_id', taskId: '=order-{{ $json.id }}' }),

@@ -1,5 +1,6 @@
 import { byName, personalise, readExample } from '../demo/workflows';
 import type { WorkflowDraft } from '../../test/support/n8n/n8nRecords';
+import { ROWS } from '../../test/support/n8n/swarmWorld';
 import { NEWEST_VERSION } from '../../test/support/nodes/nodeVersions';
 import {
   builtIn,
@@ -44,7 +45,10 @@ export function modelOf(known: KnownCredentials, options: Record<string, string>
 }
 
 /** Places the nodes on the canvas, in the order in which the workflow lists them. */
-const positioned = (workflow: WorkflowDraft, positions: [number, number][]): WorkflowDraft => ({
+export const positioned = (
+  workflow: WorkflowDraft,
+  positions: [number, number][],
+): WorkflowDraft => ({
   ...workflow,
   nodes: workflow.nodes.map((node, at) => ({ ...node, position: positions[at] ?? node.position })),
 });
@@ -66,11 +70,11 @@ export function fanOutAndJoin(known: KnownCredentials): Record<'parent' | 'worke
   const parent = draft(
     'Research',
     [
-      { ...node.trigger('research'), name: 'Research' },
-      node.when('Join?', '={{ $json.intent }}', 'join'),
+      { ...node.trigger('research', ROWS), name: 'Research' },
+      node.when('Join?', '={{ $json.swarm?.intent }}', 'join'),
       node.task('Findings', 'get', {
         resource: 'group',
-        groupId: '={{ $json.data.group.id }}',
+        groupId: '={{ $json.group.id }}',
         output: 'children',
         returnAll: true,
       }),
@@ -81,7 +85,7 @@ export function fanOutAndJoin(known: KnownCredentials): Record<'parent' | 'worke
         parameters: { aggregate: 'aggregateAllItemData', options: {} },
       },
       chain('Report', '=Write a report: {{ JSON.stringify($json.data) }}'),
-      chain('Plan', '=Plan the research: {{ $json.data.question }}'),
+      chain('Plan', '=Plan the research: {{ $json.question }}'),
       node.task('Fan Out', 'fanOut', {
         childrenFrom: 'list',
         children: '={{ $json.text }}',
@@ -100,7 +104,7 @@ export function fanOutAndJoin(known: KnownCredentials): Record<'parent' | 'worke
   );
   const worker = draft(
     'Sources',
-    [node.trigger('sources'), chain('Read', '=Research this topic: {{ $json.data.text }}'), model],
+    [node.trigger('sources', ROWS), chain('Read', '=Research this topic: {{ $json.text }}'), model],
     [...inTurn('Trigger', 'Read'), modelLink('Read')],
   );
   return {

@@ -151,7 +151,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'group/get': {
     pages: ['delegate', 'fan-out-and-join'],
     output:
-      'One item per task, with the [fields of Run in Parallel](../run-in-parallel.md#output) except `data`. A task that ended after the group had closed has `late: true`.',
+      'One item per task, with the [fields of a report of Run in Parallel](../run-in-parallel.md#output) except `data`. A task that ended after the group had closed has `late: true`.',
     counts:
       '`state` is `opening`, `open`, `closed` or `unknown`, and `closed_by` says why the group closed. `late` counts tasks that ended afterwards.',
   },

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import { ROWS } from '../../../support/n8n/swarmWorld';
 import { NEWEST_VERSION } from '../../../support/nodes/nodeVersions';
 import { textOf } from '../../../support/data/pages';
 import {
@@ -46,11 +47,11 @@ function documented(code: string): string {
   return `{{ ${code} }}`;
 }
 
-const parallel = (queue: string, parameters = {}): NodeDraft => ({
+const parallel = (queue: string): NodeDraft => ({
   name: 'Parallel',
   type: 'n8n-nodes-agent-swarm.runInParallel',
   typeVersion: NEWEST_VERSION,
-  parameters: { queue, options: { deadlineMinutes: 2 }, ...parameters },
+  parameters: { queue, options: { deadlineMinutes: 2 } },
   credentials: world.credentials,
 });
 
@@ -65,18 +66,21 @@ const setOutput = (name: string, value: string): NodeDraft =>
     assignments: { assignments: [{ id: 'a', name: 'output', type: 'string', value }] },
   });
 
-const memory = (name: string, key: string): NodeDraft =>
-  aiNode(name, 'memoryBufferWindow', 1.3, {
-    sessionIdType: 'customKey',
-    sessionKey: `=${documented(key)}`,
-  });
+const memory = (name: string): NodeDraft => aiNode(name, 'memoryBufferWindow', 1.3, {});
 
-async function publishWithWorker(queue: string, prompt: string, nodes: NodeDraft[], links: Link[]) {
+/** @param prompt the agent's prompt, unless it reads that of a chat */
+async function publishWithWorker(
+  queue: string,
+  prompt: string | undefined,
+  nodes: NodeDraft[],
+  links: Link[],
+) {
   const { node, openAi } = world;
-  const trigger = { ...node.trigger(queue), name: TRIGGER };
+  const trigger = { ...node.trigger(queue, ROWS), name: TRIGGER };
+  const agent = agentWith(world, 'Agent', `=${prompt}`);
   const worker = [
     trigger,
-    agentWith(world, 'Agent', `=${prompt}`),
+    prompt === undefined ? { ...agent, parameters: {} } : agent,
     node.model(openAi),
     calculator(),
   ];
@@ -94,20 +98,22 @@ async function post({ webhookId = '' }: NodeDraft, suffix: string, body: object)
   return { status: response.status, body: await response.json() };
 }
 
-test("a converted webhook responds with the agent's output, or with 503 if the task fails", async () => {
+test("a converted webhook that also notifies responds with the agent's output, or with 503 if the task fails", async () => {
   const webhook = steps.webhook('responseNode');
-  const user = documented(`$('${TRIGGER}').item.json.data.user`);
-  const data = `=${documented('{ ...$json.body, lang: $json.query.lang }')}`;
+  const user = documented(`$('${TRIGGER}').item.json.body.user`);
+  const answer = documented("$('AI Agent').item.json.output").replace('AI Agent', 'Agent');
   await publishWithWorker(
     'questions',
-    `${documented('$json.data.question')} <${user}> <{{ $json.data.lang }}>`,
+    `${documented('$json.body.question')} <${user}> <{{ $json.query.lang }}>`,
     [
       webhook,
-      parallel('questions', { data }),
-      respond('Reply', `=${documented('$json.result')}`, 200),
+      parallel('questions'),
+      world.node.effect('notified'),
+      setOutput('Response', `=${answer}`),
+      { ...steps.respond, name: 'Reply', parameters: {} },
       respond('Apologise', '{"error": "Sorry"}', 503),
     ],
-    [...inTurn('Webhook', 'Parallel'), ...OUTPUTS],
+    [...inTurn('Webhook', 'Parallel'), ...OUTPUTS, ...inTurn('Agent', 'Effect', 'Response')],
   );
   const ask = (question: string) => post(webhook, '?lang=en', { question, user: 'u7' });
 
@@ -119,14 +125,14 @@ test('a converted chat keeps a memory for each session, and apologises if the ta
   const chat = steps.chat({ loadPreviousSession: 'memory' });
   await publishWithWorker(
     'chats',
-    documented('$json.data.chatInput'),
+    undefined,
     [
       chat,
       parallel('chats'),
-      setOutput('Reply', `=${documented('$json.result.output')}`),
+      builtIn('Reply', 'noOp', 1),
       setOutput('Apologise', 'Sorry'),
-      memory('Memory', `$('${TRIGGER}').item.json.data.sessionId`),
-      memory('History', '$json.sessionId'),
+      memory('Memory'),
+      memory('History'),
     ],
     [
       ...inTurn('Chat', 'Parallel'),
@@ -152,10 +158,10 @@ test('a webhook with Dispatch responds with the task ID, and the worker delivers
   const webhook = steps.webhook('responseNode');
   await publishWithWorker(
     'later',
-    documented('$json.data.question'),
+    documented('$json.body.question'),
     [
       webhook,
-      node.task('Dispatch', 'dispatch', { queue: 'later', data: `=${documented('$json.body')}` }),
+      node.task('Dispatch', 'dispatch', { queue: 'later' }),
       respond('Reply', `=${documented('{ task_id: $json.task_id }')}`, 202),
       node.effect('answer'),
     ],
