@@ -119,7 +119,7 @@ test('a trigger can be added in the editor, tested with custom JSON and with a q
   await choose(page, 'topology', 'Use Existing Queue');
   await choose(page, 'testData', 'Custom JSON');
   await execute(page);
-  await output(page).getByText('pg:documents/42').first().waitFor();
+  await output(page).getByText('Hello').first().waitFor();
 
   await choose(page, 'testData', 'Next Queue Message');
   await execute(page);
