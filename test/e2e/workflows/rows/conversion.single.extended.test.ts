@@ -1,5 +1,14 @@
 import { textOf } from '../../../support/data/pages';
+import { ROWS } from '../../../support/n8n/swarmWorld';
 import { useSharedN8n } from '../../../support/n8n/useSharedN8n';
+import {
+  builtIn,
+  draft,
+  inTurn,
+  type NodeDraft,
+  publish,
+} from '../../../support/nodes/workflowNodes';
+import { parallelNode, rowsNode, runInEditor } from '../../../support/workflows/editorRuns';
 import {
   type Edit,
   EDITS,
@@ -52,4 +61,46 @@ test.each<[Edit, string]>([
 test('forgetting to delete the loop is an error before anything is written', async () => {
   const outcome = await runConversion(world, world.openAi, 'left-loop', EDITS.slice(1));
   expect(outcome).toEqual({ error: expect.any(String), right: 0, wrong: 0 });
+});
+
+async function runOnRows(sender: NodeDraft) {
+  const nodes = [world.node.start(), rowsNode([{ n: 1 }, { n: 2 }, { n: 3 }]), sender];
+  const list = draft(sender.name, nodes, inTurn('Start', 'Rows', sender.name));
+  const { id } = await world.n8n.api.createWorkflow(list);
+  const { error, output } = await runInEditor(world.n8n, id);
+  expect(error).toBeUndefined();
+  return output(sender.name);
+}
+
+test('a sub-workflow with the trigger beside its own serves Run in Parallel and its other callers', async () => {
+  const { node, n8n, plain, credentials } = world;
+  const nodes = [
+    builtIn('Called', 'executeWorkflowTrigger', 1.1, { inputSource: 'passthrough' }),
+    node.trigger('both', ROWS),
+    builtIn('Input', 'noOp', 1),
+    builtIn('Double', 'set', 3.4, {
+      mode: 'raw',
+      jsonOutput: "={{ { twice: $('Input').item.json.n * 2 } }}",
+    }),
+  ];
+  const links = [...inTurn('Called', 'Input', 'Double'), ...inTurn('Trigger', 'Input')];
+  const { id } = await publish(n8n, draft('both', nodes, links));
+  await plain.waitForConsumers('both', 1);
+  const doubled = [2, 4, 6].map((twice) => ({ twice }));
+  expect(await runOnRows(node.call(id))).toEqual(doubled);
+  expect(await runOnRows(parallelNode(credentials, 'both'))).toEqual(doubled);
+});
+
+test('the recipe that replaces a pacing Wait node sends one task every ten minutes', async () => {
+  const delay = '{{ $itemIndex * 10 * 60 }}';
+  expect(textOf('docs/guides/send-tasks.md')).toContain(delay);
+  await world.plain.declare('paced');
+  const options = { delaySeconds: `=${delay}` };
+  const sent = await runOnRows(
+    world.node.task('Dispatch', 'dispatch', { queue: 'paced', options }),
+  );
+  const minutesUntil = (time: unknown) =>
+    Math.round((Date.parse(time as string) - Date.now()) / 600_000) * 10;
+  expect(sent.map(({ due_at: due }) => due && minutesUntil(due))).toEqual([undefined, 10, 20]);
+  await world.plain.waitForDepth('paced', 1);
 });
