@@ -144,7 +144,7 @@ export async function runConversion(
     const consumes =
       edits.includes('add the trigger') && edits.includes("enter the trigger's queue");
     await n8n.api.activate(saved).then(
-      () => consumes && world.plain.waitForConsumers(queue, 1),
+      () => (consumes ? world.plain.waitForConsumers(queue, 1) : undefined),
       () => undefined,
     );
   }
