@@ -6,11 +6,12 @@ import type * as Core from 'n8n-core';
 import { Workflow, type INode, type INodeExecutionData, type INodeTypes } from 'n8n-workflow';
 
 import { traceOfRun } from '../../../../nodes/lib/metering/nodeMeter';
+import { TEST_TOKEN } from '../../../../src/base/redis/deliveryToken';
 
 const AGENT = 'AI Agent';
 const MODEL = 'Rate-Limited Chat Model';
 const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
-const task = { json: { task_id: 't', swarm: { delivery: 'd1', traceparent } } };
+const task = { json: { task_id: 't', swarm: { delivery: TEST_TOKEN, traceparent } } };
 /** An item without task metadata, as produced by a node that drops its input fields. */
 const bare = { json: { text: 'x' }, pairedItem: { item: 0 } };
 
@@ -58,7 +59,10 @@ function contextOf(begun: INodeExecutionData[], given: INodeExecutionData[]) {
   });
   const agent = flow.getNode(AGENT) as INode;
   const data = { main: [given] };
-  const run = { resultData: { runData: { Start: [{ source: [], data: { main: [begun] } }] } } };
+  const run = {
+    executionData: { contextData: {} },
+    resultData: { runData: { Start: [{ source: [], data: { main: [begun] } }] } },
+  };
   return new SupplyDataContext(
     flow,
     flow.getNode(MODEL) as INode,
