@@ -10,9 +10,9 @@ export interface SentGroup {
   readonly items: readonly number[];
   /** The indexes of all input items that belong to this group's parent task, whether or not they are in this group. */
   readonly peers: readonly number[];
-  /** The requests of `items`. The group may have only some of them. */
+  /** The task requests built from `items`. After a retry of the parent, this group may contain only some of them. */
   readonly children: readonly ChildRequest[];
-  /** For each of the group's tasks, the position of its request in `children`, if that has it. */
+  /** For each of the group's tasks, the position of its request in `children`; undefined if it is not there. */
   readonly positions: readonly (number | undefined)[];
   readonly hasParentTask: boolean;
   /**

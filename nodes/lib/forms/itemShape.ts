@@ -44,7 +44,7 @@ export function readItemShape(trigger: Pick<INode, 'typeVersion' | 'parameters'>
       'Select Item, Item and Task Fields, or Task With Data.',
     );
   }
-  // An expression counts as a batch size above 1.
+  // An expression cannot be evaluated here, so assume that it enables batches.
   const hasBatches = Number(option('batching', 'values', 'batchSize') ?? 1) !== 1;
   const hasConversations = textIn(option('conversations', 'values', 'conversationFrom'));
   return shape === 'item' && (hasBatches || hasConversations) ? 'item_and_fields' : shape;

@@ -86,7 +86,7 @@ function findFailure(
 function findBrokenReferences(part: WorkerPart, node: INode): WorkerMistake[] {
   const { workflow, reached } = part;
   const isReached = (name: string) => rootsOf(workflow, name).some((root) => reached.has(root));
-  // A workflow with two triggers asks which of them has run.
+  // Skip expressions that test `isExecuted`: a workflow with two triggers uses that to guard its references.
   const broken = readsOf(node).filter(
     ({ source, text }) =>
       source !== undefined && !isReached(source) && !text.includes('isExecuted'),

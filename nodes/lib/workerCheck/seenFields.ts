@@ -5,7 +5,7 @@ const WRAPPERS = ['data', 'result', 'swarm'];
 /** Bounds the memory of a trigger whose tasks use values as keys. */
 const MAX_FIELDS = 5000;
 
-/** The names of the fields that some items have had. It keeps no values. */
+/** Collects the field names of the items that it is given, without their values. */
 export class SeenFields {
   private readonly paths = new Set<string>();
 

@@ -37,7 +37,7 @@ export const TEST_TOKEN = encodeToken([WIRE_VERSION, 'test']);
 /** Every token starts with this. Base64 encodes `[1,` in whole characters, and the quote that follows in one more. */
 const TOKEN_START = TEST_TOKEN.slice(0, 5);
 
-/** Tells a token from other text at a glance. `readToken` and `checkToken` may still reject it. */
+/** Checks only that a text starts like a token. `readToken` and `checkToken` may still reject it. */
 export const isDeliveryToken = (text: unknown): text is string =>
   typeof text === 'string' && text.startsWith(TOKEN_START);
 

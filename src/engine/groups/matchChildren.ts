@@ -10,7 +10,7 @@ import type { Prepared } from '../dispatch/sendTask';
  * or removed since. A result must never go to another row, so the children are matched by content.
  */
 
-/** For each child of a group, the position of its request among the current ones; undefined if that request is gone. */
+/** For each child sent earlier, the index of the equal request in the parent's current attempt; undefined if none. */
 export type Positions = readonly (number | undefined)[];
 
 const DIGEST_DIGITS = 20;

@@ -10,7 +10,7 @@ import type { RedisClient } from '../../base/redis/client';
 const TTL_MS = 30 * DAY_MS;
 
 interface StoredUrl {
-  /** The server's own URL, which tells a restart from another dashboard. */
+  /** The URL on which the server listens. It distinguishes a restarted dashboard from a different one. */
   readonly server: string;
   readonly url: string | undefined;
 }

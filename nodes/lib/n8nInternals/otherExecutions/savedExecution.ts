@@ -78,7 +78,7 @@ export async function errorsOfWaiting(
   return errors;
 }
 
-/** Reads how an execution has started. Returns undefined if there is no record. */
+/** Reads the start items and flow context of a saved execution. Returns undefined if n8n has no record of it. */
 export async function readCaller(
   context: ITriggerFunctions,
   execution: string,
