@@ -180,6 +180,7 @@ export {
 export { awaitGroup } from './engine/groups/awaitGroup';
 export type { ChildRequest } from './engine/groups/children';
 export { takeGroup } from './engine/groups/continuation';
+export { isSentFor } from './engine/groups/matchChildren';
 export { checkFanOut, fanOut, type FanOutWork, groupIdIn } from './engine/groups/fanOut';
 export { FullWorker } from './engine/groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './engine/groups/get';

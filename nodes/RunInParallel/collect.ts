@@ -3,6 +3,7 @@ import type { IDataObject } from 'n8n-workflow';
 import {
   type ChildReport,
   getGroup,
+  isSentFor,
   type JsonObject,
   readSentData,
   type UsageReport,
@@ -67,8 +68,7 @@ export async function collect(
   // A retry reuses the tasks that the first attempt sent, so check whether those tasks still match the current input.
   const isSame =
     hasRows ||
-    (results.length === children.length &&
-      (plan?.asked?.some((one) => asked.includes(one)) ?? false));
+    isSentFor({ asked: plan?.asked, count: results.length }, { asked, count: children.length });
   const data = isSame
     ? positions.map((position = 0) => children[position]?.data)
     : await withRedis((redis) => readSentData(redis, id, results.length));

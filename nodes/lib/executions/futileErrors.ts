@@ -8,7 +8,7 @@ import {
 } from '../n8nInternals/otherExecutions/executionRecord';
 import { flowIn, graphOf, itemsIn } from '../n8nInternals/runData/nodeRuns';
 import { nodeOf } from '../n8nInternals/runningExecution/workflowNodes';
-import { kindOf, nodesAfter, rootsOf } from './workflowGraph';
+import { kindOf, nodesAfter, runsWith } from './workflowGraph';
 
 /* The errors that recur in every attempt until the workflow is changed. Most come from a trigger that was replaced. */
 
@@ -112,9 +112,7 @@ export function storeUnreached(context: Pick<IExecuteFunctions, 'getNode'>): voi
   const [workflow, trigger] = [graphOf(context), nodeOf(context).name];
   const reached = nodesAfter(workflow, [trigger]);
   const nodes = workflow.nodes.flatMap((node) =>
-    kindOf(node) === 'stickyNote' || rootsOf(workflow, node.name).some((root) => reached.has(root))
-      ? []
-      : node.name,
+    kindOf(node) === 'stickyNote' || runsWith(workflow, reached, node.name) ? [] : node.name,
   );
   if (nodes.length === 0) return;
   Object.assign(flowContextOf(context) ?? {}, {

@@ -48,6 +48,13 @@ export function rootsOf(workflow: WorkflowGraph, node: string): string[] {
   return [...all].filter((name) => targetsOf(workflow, name, false).length === 0);
 }
 
+/** Whether a node is one of the main nodes in `names`, or a sub-node of one. */
+export const runsWith = (
+  workflow: WorkflowGraph,
+  names: ReadonlySet<string>,
+  node: string,
+): boolean => rootsOf(workflow, node).some((root) => names.has(root));
+
 /**
  * Returns the names of the nodes in `starts`, and of all nodes that their items can reach.
  *

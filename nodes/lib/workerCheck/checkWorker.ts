@@ -2,7 +2,7 @@ import type { INode } from 'n8n-workflow';
 
 import type { WorkerMistake } from '../../../src/internal';
 import { certainErrorOf, describeUnreached } from '../executions/futileErrors';
-import { kindOf, nodesAfter, rootsOf, targetsOf } from '../executions/workflowGraph';
+import { kindOf, nodesAfter, runsWith, targetsOf } from '../executions/workflowGraph';
 import { readItemShape } from '../forms/itemShape';
 import { readsOf } from './expressions';
 import { HAZARDS, limitsOf } from './hazards';
@@ -71,7 +71,7 @@ function findFailure(
       workflow,
       starts.map(({ name }) => name),
     );
-    return rootsOf(workflow, node.name).some((root) => after.has(root));
+    return runsWith(workflow, after, node.name);
   };
   const remedy = certainErrorOf(node, {
     lacks: (field) => receivers.has(node) && lacks(field),
@@ -85,11 +85,10 @@ function findFailure(
 /** Finds the references to nodes that do not run in a task, such as those before Run in Parallel. */
 function findBrokenReferences(part: WorkerPart, node: INode): WorkerMistake[] {
   const { workflow, reached } = part;
-  const isReached = (name: string) => rootsOf(workflow, name).some((root) => reached.has(root));
   // Skip expressions that test `isExecuted`: a workflow with two triggers uses that to guard its references.
   const broken = readsOf(node).filter(
     ({ source, text }) =>
-      source !== undefined && !isReached(source) && !text.includes('isExecuted'),
+      source !== undefined && !runsWith(workflow, reached, source) && !text.includes('isExecuted'),
   );
   return [...new Set(broken.map(({ source = '' }) => source))].map((name) => {
     const exists = workflow.nodes.some((other) => other.name === name);

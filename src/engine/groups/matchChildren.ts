@@ -13,6 +13,13 @@ import type { Prepared } from '../dispatch/sendTask';
 /** For each child sent earlier, the index of the equal request in the parent's current attempt; undefined if none. */
 export type Positions = readonly (number | undefined)[];
 
+/** Identifies the requests of a group. */
+interface Requests {
+  /** See `Continuation.asked`. */
+  readonly asked: readonly string[] | undefined;
+  readonly count: number;
+}
+
 const DIGEST_DIGITS = 20;
 /** Number of children read per Redis command. */
 const PAGE = 500;
@@ -20,6 +27,10 @@ const PAGE = 500;
 /** Identifies a child's content and destination within its group. */
 export const contentOf = ({ request, fingerprint }: Prepared): string =>
   sha256(`${request.exchange} ${request.routingKey} ${fingerprint}`).slice(0, DIGEST_DIGITS);
+
+/** Whether a group that was `sent` earlier has exactly the `current` requests. */
+export const isSentFor = (sent: Requests, { asked = [], count }: Requests): boolean =>
+  sent.count === count && asked.some((name) => sent.asked?.includes(name));
 
 /** Pairs equal contents in order, so that each of several identical rows gets one child. */
 export function matchContents(
@@ -45,8 +56,8 @@ export async function matchChildren(
   asked: readonly string[],
 ): Promise<Positions | undefined> {
   const { total = 0, joinSpec } = await readGroupRecord(redis, group, 'total', 'joinSpec');
-  const isSame = joinSpec?.asked?.some((name) => asked.includes(name));
-  if (isSame && total === current.length) return undefined;
+  if (isSentFor({ asked: joinSpec?.asked, count: total }, { asked, count: current.length }))
+    return undefined;
   const { children } = redis.keys.groupKeys(group);
   const sent: (string | undefined)[] = [];
   const indexes = Array.from({ length: total }, (_, index) => String(index));
