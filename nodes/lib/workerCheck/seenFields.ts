@@ -29,8 +29,9 @@ export class SeenFields {
     }
   }
 
-  get isEmpty(): boolean {
-    return this.paths.size === 0;
+  /** Grows whenever an item has a new field. */
+  get size(): number {
+    return this.paths.size;
   }
 
   /** Whether any item has had a field, or a field of one of `WRAPPERS`. The empty path stands for the item itself. */

@@ -11,13 +11,20 @@ import { loadWorker, type Worker } from './worker';
 /** How often sub-workflows are read again. Publishing one does not publish its caller. */
 const CALLEES_MS = MINUTE_MS;
 
+/** The last check. Its findings hold until the worker or the fields of its tasks change. */
+interface Checked {
+  readonly worker: Worker | undefined;
+  readonly fields: number;
+  readonly mistakes: WorkerMistake[];
+}
+
 /** Checks the worker of a published trigger, and logs each mistake once. n8n publishes edits without restarting it. */
 export class WorkerWatch {
   private readonly seen = new SeenFields();
   private readonly wasPublished: () => Promise<boolean>;
   private graph: WorkflowGraph | undefined;
   private loaded: { readonly worker: Worker | undefined; readonly at: number } | undefined;
-  private logged = new Set<string>();
+  private checked: Checked | undefined;
 
   constructor(
     private readonly context: ITriggerFunctions,
@@ -35,11 +42,14 @@ export class WorkerWatch {
   /** @throws if n8n's database is unavailable */
   readonly findMistakes = async (): Promise<WorkerMistake[]> => {
     const worker = await this.readWorker();
-    const mistakes = worker ? checkWorker(worker, { seen: this.seen }) : [];
-    const texts = mistakes.map(describeMistake);
-    for (const text of texts.filter((one) => !this.logged.has(one)))
+    const { checked, seen } = this;
+    if (checked && checked.worker === worker && checked.fields === seen.size)
+      return checked.mistakes;
+    const mistakes = worker ? checkWorker(worker, { seen }) : [];
+    const logged = new Set(checked?.mistakes.map(describeMistake));
+    for (const text of mistakes.map(describeMistake).filter((one) => !logged.has(one)))
       this.context.logger.warn(`Agent Swarm: queue "${this.queue}": ${text}`);
-    this.logged = new Set(texts);
+    this.checked = { worker, fields: seen.size, mistakes };
     return mistakes;
   };
 

@@ -2,6 +2,7 @@ import type { INode } from 'n8n-workflow';
 
 import { isDeepStrictEqual } from 'node:util';
 
+import { perObject } from '../../../src/internal';
 import { callsWorkflow, workflowIdOf } from '../executions/unmetered/paidNodes';
 import { kindOf, nodesAfter } from '../executions/workflowGraph';
 import { readWorkflow } from '../n8nInternals/otherExecutions/subExecutions';
@@ -67,29 +68,31 @@ export async function loadWorker(
 }
 
 /** Splits a worker by workflow. A sub-workflow is seen as its first caller uses it. */
-export function partsOf({ workflow, trigger, callees }: Worker): WorkerPart[] {
-  const parts = [partOf(workflow, trigger, { getsItem: true, isCertain: true, suffix: '' })];
-  const open = new Map(callees);
-  for (const part of parts) {
-    for (const node of part.nodes.filter(callsWorkflow)) {
-      const id = workflowIdOf(node) ?? '';
-      const callee = open.get(id);
-      const start = callee && startOfCallee(callee);
-      if (!start) continue;
-      open.delete(id);
-      const { inputSource = 'passthrough' } = start.parameters;
-      const passesItem = kindOf(node) === 'executeWorkflow' && inputSource === 'passthrough';
-      parts.push(
-        partOf(callee, start, {
-          getsItem: passesItem && part.receivers.has(node),
-          isCertain: part.certain.has(node),
-          suffix: ` in the sub-workflow "${callee.name ?? id}"`,
-        }),
-      );
+export const partsOf = perObject(
+  ({ workflow, trigger, callees }: Worker): readonly WorkerPart[] => {
+    const parts = [partOf(workflow, trigger, { getsItem: true, isCertain: true, suffix: '' })];
+    const open = new Map(callees);
+    for (const part of parts) {
+      for (const node of part.nodes.filter(callsWorkflow)) {
+        const id = workflowIdOf(node) ?? '';
+        const callee = open.get(id);
+        const start = callee && startOfCallee(callee);
+        if (!start) continue;
+        open.delete(id);
+        const { inputSource = 'passthrough' } = start.parameters;
+        const passesItem = kindOf(node) === 'executeWorkflow' && inputSource === 'passthrough';
+        parts.push(
+          partOf(callee, start, {
+            getsItem: passesItem && part.receivers.has(node),
+            isCertain: part.certain.has(node),
+            suffix: ` in the sub-workflow "${callee.name ?? id}"`,
+          }),
+        );
+      }
     }
-  }
-  return parts;
-}
+    return parts;
+  },
+);
 
 function partOf(
   workflow: WorkflowGraph,
