@@ -54,6 +54,15 @@ function agent(flow: Flow, text = ABOUT, more = {}): string {
 const code = (flow: Flow, jsCode: string, mode = 'runOnceForAllItems') =>
   flow.append(core('Code', 'code', 2, { mode, jsCode }));
 
+/** Sends the whole row to the model, and outputs the row. */
+function keepsRow(flow: Flow): void {
+  const row = flow.append(core('Row', 'noOp', 1));
+  chain(flow, WHOLE);
+  flow.append(
+    core('Keep', 'set', 3.4, { mode: 'raw', jsonOutput: `={{ $('${row}').item.json }}` }),
+  );
+}
+
 const scoreAbove = (rightValue: number) => ({
   options: { caseSensitive: true, typeValidation: 'strict', version: 2 },
   combinator: 'and',
@@ -77,6 +86,29 @@ export const LOOP_BODIES = {
         flow,
         '={{ $json.data.url }} {{ $json.ref }} {{ $json.tenant }} {{ $json.toJsonString() }}',
       ),
+  },
+  'rows that look like errors, and are passed on': {
+    rows: [
+      { error: 'Timeout', message: 'No response in 30 s' },
+      { error: { code: 429 }, company: 'Sent again after Failed' },
+    ],
+    build: keepsRow,
+  },
+  'columns that are named like the keys of an item': {
+    rows: [{ json: { a: 1 }, binary: 'no', pairedItem: 3, index: 0, agentSwarmTask: 'none' }],
+    build: keepsRow,
+  },
+  'identical rows': { rows: [{ size: 1 }, { size: 2 }, { size: 1 }], build: keepsRow },
+  'values that resemble references, lists and JSON': {
+    rows: [
+      { note: 'claim: the parcel is lost', link: 'claim:1042', raw: '{"a":1}', zip: '01067' },
+      { text: '', list: [], nested: { list: [[], [null]] }, small: -1.5e-9, emoji: '👩‍💻\u0000' },
+    ],
+    build: keepsRow,
+  },
+  'a row with a long document': {
+    rows: [{ page: 'All work and no play. '.repeat(15_000) }],
+    build: keepsRow,
   },
   'automatic column mapping': {
     rows: LEADS.map(({ company, notes }) => ({ company, notes })),
@@ -152,6 +184,13 @@ export const LOOP_BODIES = {
     build(flow) {
       flow.append(core('Filter', 'filter', 2.2, { conditions: scoreAbove(5) }));
       chain(flow);
+    },
+  },
+  'a last node that always outputs data, if only an empty item': {
+    build(flow) {
+      keepsRow(flow);
+      const filter = core('Filter', 'filter', 2.2, { conditions: scoreAbove(5) });
+      flow.append({ ...filter, alwaysOutputData: true });
     },
   },
   'an If that skips a row': {
