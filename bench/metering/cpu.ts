@@ -9,7 +9,7 @@ import {
   calculator,
   limitedModel,
 } from '../../test/support/workflows/shapes/steps';
-import type { OwnSwarmWorld } from '../../test/support/n8n/swarmWorld';
+import { type OwnSwarmWorld, ROWS } from '../../test/support/n8n/swarmWorld';
 import { rounded } from '../shared/benchmark';
 import { endOfTasks, sendTasks, TEXT } from './tasks';
 import { atVersion } from '../../test/support/nodes/nodeParameters';
@@ -25,6 +25,9 @@ const TARGET = 0.03;
 const TASKS_PER_TURN = 5;
 const PREFETCH = 5;
 const REQUESTS_PER_TASK = 2;
+/** The first node version whose trigger outputs the item itself. */
+const ROWS_SINCE = 5;
+const ROW_TEXT = "={{ $('Trigger').first().json.text }}";
 /**
  * Warm-up rounds, as a share of the measured rounds. Executions keep getting cheaper until V8 has optimised the hot
  * code.
@@ -77,15 +80,20 @@ export async function measureCpu(
   let turns = 0;
 
   async function publishSide(side: Side): Promise<void> {
-    const flow = new Flow(stages[side], TEXT);
+    const version = side === 'baseline' && (baseline === 'version_3' ? 3 : other?.version);
+    // Each side has the default item shape of its node version.
+    const flow = new Flow(stages[side], !version || version >= ROWS_SINCE ? ROW_TEXT : TEXT);
     const root = bareAgent(flow);
     const model = ai('Model', 'lmChatOpenAi', 1.3, { model: byId('gpt-5-mini') }, 'openAiApi');
     const parent = kindOf(side) === 'rate_limited' ? limitedModel(flow, root) : root;
     flow.attach(model, parent, 'ai_languageModel');
     calculator(flow, root);
     const meterRequests = ['metered', 'version_3'].includes(kindOf(side));
-    const trigger = flow.node.trigger(`cpu-${side}`, { prefetch: PREFETCH, meterRequests });
-    const version = side === 'baseline' && (baseline === 'version_3' ? 3 : other?.version);
+    const trigger = flow.node.trigger(`cpu-${side}`, {
+      ...ROWS,
+      prefetch: PREFETCH,
+      meterRequests,
+    });
     await flow.publish(version ? atVersion(trigger, version) : trigger);
   }
 
