@@ -22,6 +22,10 @@ test("no row gets another row's child or shares one, and no matching child is le
   );
 });
 
+test('identical rows keep the order of their children', () => {
+  expect(matchContents(['a', 'b', 'a'], ['b', 'a', 'a', 'a'])).toEqual([1, 0, 2]);
+});
+
 test('a child that release 1.3.0 has registered without its content matches no row', () => {
   expect(matchContents([undefined, 'a'], ['a', 'b'])).toEqual([undefined, 0]);
 });

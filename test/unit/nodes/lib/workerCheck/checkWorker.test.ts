@@ -191,6 +191,30 @@ describe('an expression that reads the other shape', () => {
     );
   });
 
+  test('is not found in a node that may also get other items', () => {
+    const use = reading('$json.data.notes');
+    const fetch = builtIn('Fetch', 'httpRequest', 4.2);
+    const other = { ...AGENT, name: 'Other' };
+    const modelOf = (to: string): Link => ({ from: 'Use', to, as: 'ai_languageModel' });
+    expect(check([fetch, use], { ...AS_ROW, links: inTurn('Trigger', 'Use') })).toEqual([]);
+    expect(check([fetch, node.call('sub')], { ...AS_ROW, callee: [use] })).toEqual([]);
+    const asModel = (...agents: string[]) =>
+      check([AGENT, other], { ...AS_ROW, beside: [use], links: agents.map(modelOf) });
+    expect([asModel('Agent'), asModel('Agent', 'Other')]).toEqual([one(/^!"Use"/), []]);
+  });
+
+  test('is only a warning while other tasks may still arrive', () => {
+    const seen = new SeenFields(AS_ROW.items);
+    expect(checkWorker(workerOf([reading('$json.data.notes')]), { seen })).toMatchObject([
+      { isCertain: false },
+    ]);
+  });
+
+  test('is not found among more fields than the check remembers', () => {
+    const items = Array.from({ length: 6000 }, (_, id) => ({ [`order ${id}`]: 1 }));
+    expect(check([reading('$json.tone')], { items: [...items, { tone: 1 }] })).toEqual([]);
+  });
+
   test('is not found for a field that code has set, or that an If tests for', () => {
     expect(check([coded('$json.tone = 1;\nreturn { a: $json.tone };')], AS_ROW)).toEqual([]);
     expect(check([node.when('If', '={{ $json.tone }}', '')], AS_ROW)).toEqual([]);
@@ -201,6 +225,9 @@ describe('an expression that reads the other shape', () => {
     expect(check([agent], AS_ROW)).toEqual(one(/^!"Agent" fails, .* No prompt specified/));
     expect(check([agent], { items: [{ chatInput: 'Hi' }] })).toEqual([]);
     expect(check([agent])).toEqual([]);
+    expect(check([{ ...agent, onError: 'continueErrorOutput' }], AS_ROW)).toEqual(
+      one(/^"Agent" fails/),
+    );
   });
 });
 
