@@ -8,7 +8,7 @@ import { installPack } from '../../support/n8n/n8nPack';
 import { startOwning } from '../../support/process/owned';
 import { LAST_RELEASE, unpackRelease } from '../../support/releases/release';
 import { startOwnN8n } from '../../support/n8n/sharedWorld';
-import { ACTION, chain, effectNode, REPOSITORY, TRIGGER } from '../../support/n8n/swarmWorld';
+import { ACTION, chain, effectNode, REPOSITORY, ROWS, TRIGGER } from '../../support/n8n/swarmWorld';
 import { temporaryFolder } from '../../support/process/temporaryFolder';
 import { eventually } from '../../support/time/until';
 import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
@@ -58,6 +58,12 @@ let world: Awaited<ReturnType<typeof startWithRelease>>;
 afterEach(() => world?.stop());
 
 const queue = (value: string) => ({ __rl: true, mode: 'name', value });
+
+/** Builds a trigger as the last release saves it. That release has no Output option. */
+const releasedTrigger = (node: ReturnType<typeof nodesOf>, name: string, form: object) => ({
+  ...node.trigger(name, { ...ROWS, ...form }),
+  typeVersion: 4,
+});
 
 /** An upgrade from each release that has Run in Parallel, and a rollback, each with the release's newest node version. */
 const CHANGES = [
@@ -141,7 +147,7 @@ test.each([
     const node = nodesOf(world.credentials, world.witness.url);
     const backoff = { initialBackoffSeconds: 86_400, maxBackoffMinutes: 1440 };
     const nodes = [
-      { ...node.trigger('orders', backoff), typeVersion: 4 },
+      releasedTrigger(node, 'orders', backoff),
       { ...node.effect('mail'), name: 'Mail' },
       { ...node.effect('down-once', "={{ $('Mail').first().json }}"), name: 'Store' },
     ];
@@ -173,7 +179,7 @@ test.each(['no node', 'only the trigger', 'only Agent Swarm', 'all its nodes'])(
     const openAi = await n8n.api.createCredential({ name: 'model', type: 'openAiApi', data });
     const node = nodesOf(world.credentials, world.witness.url);
     const released = (one: NodeDraft) => ({ ...one, typeVersion: 4 });
-    const trigger = (name: string, more = {}) => released(node.trigger(name, more));
+    const trigger = (name: string, more = {}) => releasedTrigger(node, name, more);
     const progress = released(node.task('Progress', 'reportProgress', { message: 'Working' }));
     /** Publishes the nodes in sequence, with a model for the node named Root. */
     const publishLine = (name: string, nodes: NodeDraft[]) => {

@@ -242,3 +242,15 @@ describe.each(releasesSince('1.2.0'))('every node version of release %s', (relea
     }
   });
 });
+
+// A retry continues only in an unchanged workflow. Its digest covers the parameters as n8n completes and orders them.
+test('n8n gives a node of the last release the same parameters, in the same order', async () => {
+  for (const { title, version, before, now } of await versionsOf(LAST_RELEASE)) {
+    const [released, current] = [before, now].map((description) =>
+      untouchedNodes(version, description, [{}, ...operationsOf(before)]).map(
+        ({ parameters }) => `${title} ${JSON.stringify(parameters)}`,
+      ),
+    );
+    expect(current).toEqual(released);
+  }
+});
