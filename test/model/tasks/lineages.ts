@@ -40,14 +40,15 @@ export class Lineages {
   /** Follows a transition, and returns the rules that it breaks. */
   async check(transition: Transition): Promise<string[]> {
     const { key, after } = transition;
-    if (beginsTask(transition)) {
+    const run = `${key} ${after.fence}`;
+    // A call for several deliveries with one key reports the same transition for each of them.
+    if (beginsTask(transition) && !this.ofRuns.has(run)) {
       const replayed = this.ofDeadLetters.get(this.replays.get(after.id ?? '') ?? '');
       const inherited = 'steps' in after ? replayed : undefined;
       this.current.set(key, inherited ?? (this.count += 1));
     }
     const lineage = this.current.get(key);
     if (lineage === undefined) return [];
-    const run = `${key} ${after.fence}`;
     if (!this.ofRuns.has(run)) this.ofRuns.set(run, lineage);
     if (after.dead_id) this.ofDeadLetters.set(after.dead_id, lineage);
     if (after.state !== 'done' && after.state !== 'canceled') return [];

@@ -81,6 +81,27 @@ test('the attempt after a service error keeps the finished passes, and reuses th
   );
 });
 
+test('a task whose lease is requested together with the next task of its key keeps its own steps', async () => {
+  const simulation = new ContinuingSimulation(realRedis());
+  const play = async () => {
+    simulation.publish({ key: 'a', version: 1 }, 'a1-next');
+    simulation.process(0).take(0);
+    await simulation.take(0, 9);
+    for (const kept of [0, 1]) {
+      const own = await simulation.begin(simulation.run());
+      expect(own?.writes).toBe(kept);
+      if (own) await simulation.runPass(own);
+      if (own) await simulation.runPass(own, 'request');
+      await own?.journal.save('close');
+      await simulation.end(UNAVAILABLE, 9);
+      await makeAllCalls(simulation);
+      simulation.pass(simulation.broker.nextDue() ?? 0);
+      await simulation.take(0, 9, simulation.broker.ready.length - 1);
+    }
+  };
+  await expectEachTaskToEnd(play, undefined, simulation);
+});
+
 test('an execution whose last node outputs only its error after the task timeout does not finish the task', async () => {
   const simulation = new ContinuingSimulation(realRedis());
   await expectEachTaskToEnd(
