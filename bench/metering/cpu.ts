@@ -1,5 +1,6 @@
 import { loadavg } from 'node:os';
 
+import { defaultOf } from '../../nodes/lib/forms/versions';
 import { cpuMsOf } from '../../test/support/process/childProcess';
 import { Flow, startStage } from '../../test/support/workflows/shapes';
 import { ai } from '../../test/support/workflows/shapes/flow';
@@ -13,6 +14,7 @@ import { type OwnSwarmWorld, ROWS } from '../../test/support/n8n/swarmWorld';
 import { rounded } from '../shared/benchmark';
 import { endOfTasks, sendTasks, TEXT } from './tasks';
 import { atVersion } from '../../test/support/nodes/nodeParameters';
+import { NEWEST_VERSION } from '../../test/support/nodes/nodeVersions';
 
 /*
  * Measures the CPU overhead of metering by alternating a metered workflow and a baseline in one n8n. A round has four
@@ -25,8 +27,6 @@ const TARGET = 0.03;
 const TASKS_PER_TURN = 5;
 const PREFETCH = 5;
 const REQUESTS_PER_TASK = 2;
-/** The first node version whose trigger outputs the item itself. */
-const ROWS_SINCE = 5;
 const ROW_TEXT = "={{ $('Trigger').first().json.text }}";
 /**
  * Warm-up rounds, as a share of the measured rounds. Executions keep getting cheaper until V8 has optimised the hot
@@ -82,7 +82,8 @@ export async function measureCpu(
   async function publishSide(side: Side): Promise<void> {
     const version = side === 'baseline' && (baseline === 'version_3' ? 3 : other?.version);
     // Each side has the default item shape of its node version.
-    const flow = new Flow(stages[side], !version || version >= ROWS_SINCE ? ROW_TEXT : TEXT);
+    const shape = defaultOf({ typeVersion: version || NEWEST_VERSION }, 'itemShape');
+    const flow = new Flow(stages[side], shape === 'task' ? TEXT : ROW_TEXT);
     const root = bareAgent(flow);
     const model = ai('Model', 'lmChatOpenAi', 1.3, { model: byId('gpt-5-mini') }, 'openAiApi');
     const parent = kindOf(side) === 'rate_limited' ? limitedModel(flow, root) : root;

@@ -11,6 +11,7 @@ import { startOwnN8n } from '../../support/n8n/sharedWorld';
 import { ACTION, chain, effectNode, REPOSITORY, ROWS, TRIGGER } from '../../support/n8n/swarmWorld';
 import { temporaryFolder } from '../../support/process/temporaryFolder';
 import { eventually } from '../../support/time/until';
+import { atVersion } from '../../support/nodes/nodeParameters';
 import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../../support/nodes/workflowNodes';
 import { chainRoot } from '../../support/workflows/agentWorld';
 import { readTask } from '../../support/workflows/shapes/publishedShape';
@@ -60,10 +61,8 @@ afterEach(() => world?.stop());
 const queue = (value: string) => ({ __rl: true, mode: 'name', value });
 
 /** Builds a trigger as the last release saves it. That release has no Output option. */
-const releasedTrigger = (node: ReturnType<typeof nodesOf>, name: string, form: object) => ({
-  ...node.trigger(name, { ...ROWS, ...form }),
-  typeVersion: 4,
-});
+const releasedTrigger = (node: ReturnType<typeof nodesOf>, name: string, form: object) =>
+  atVersion(node.trigger(name, { ...ROWS, ...form }), 4);
 
 /** An upgrade from each release that has Run in Parallel, and a rollback, each with the release's newest node version. */
 const CHANGES = [
