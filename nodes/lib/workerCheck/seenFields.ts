@@ -29,7 +29,7 @@ export class SeenFields {
     }
   }
 
-  /** Grows whenever an item has a new field. */
+  /** The number of field paths seen so far. It never shrinks, so an unchanged size means that no field is new. */
   get size(): number {
     return this.paths.size;
   }

@@ -11,10 +11,11 @@ import { loadWorker, type Worker } from './worker';
 /** How often sub-workflows are read again. Publishing one does not publish its caller. */
 const CALLEES_MS = MINUTE_MS;
 
-/** The last check. Its findings hold until the worker or the fields of its tasks change. */
+/** The cached result of the last check. It is reused until the worker is reloaded or a task has a new field. */
 interface Checked {
   readonly worker: Worker | undefined;
-  readonly fields: number;
+  /** `SeenFields.size` at the time of the check. */
+  readonly fieldCount: number;
   readonly mistakes: WorkerMistake[];
 }
 
@@ -43,13 +44,13 @@ export class WorkerWatch {
   readonly findMistakes = async (): Promise<WorkerMistake[]> => {
     const worker = await this.readWorker();
     const { checked, seen } = this;
-    if (checked && checked.worker === worker && checked.fields === seen.size)
+    if (checked && checked.worker === worker && checked.fieldCount === seen.size)
       return checked.mistakes;
     const mistakes = worker ? checkWorker(worker, { seen }) : [];
     const logged = new Set(checked?.mistakes.map(describeMistake));
     for (const text of mistakes.map(describeMistake).filter((one) => !logged.has(one)))
       this.context.logger.warn(`Agent Swarm: queue "${this.queue}": ${text}`);
-    this.checked = { worker, fields: seen.size, mistakes };
+    this.checked = { worker, fieldCount: seen.size, mistakes };
     return mistakes;
   };
 

@@ -13,9 +13,9 @@ import type { Prepared } from '../dispatch/sendTask';
 /** For each child sent earlier, the index of the equal request in the parent's current attempt; undefined if none. */
 export type Positions = readonly (number | undefined)[];
 
-/** Identifies the requests of a group. */
+/** What is compared to tell whether a retry of the parent asks for the same child tasks as before. */
 interface Requests {
-  /** See `Continuation.asked`. */
+  /** The name of the sending execution and a hash of the requests. A match of either is enough. */
   readonly asked: readonly string[] | undefined;
   readonly count: number;
 }
