@@ -28,6 +28,31 @@ export interface RabbitMqOptions {
  */
 export const RARE_STATISTICS = { quorum_tick_interval: 5000 };
 
+/**
+ * Erlang code that restarts the supervisor of RabbitMQ's dead-letter workers, and then those workers. RabbitMQ 3.10 gives
+ * up on that supervisor for good when workers crash twice within 5 s. No delayed message then moves, and every later test
+ * on the broker fails when it declares a queue.
+ */
+const DEAD_LETTER_WATCHDOG = `
+spawn(fun Watch() ->
+  Supervisor = whereis(rabbit_fifo_dlx_sup),
+  is_pid(Supervisor) orelse exit(normal),
+  Monitor = monitor(process, Supervisor),
+  receive {'DOWN', Monitor, _, _, _} -> ok end,
+  Restart = fun Again() ->
+    case catch supervisor:restart_child(rabbit_sup, rabbit_fifo_dlx_sup) of
+      {ok, _} -> ok;
+      {error, running} -> timer:sleep(1), Again();
+      _ -> exit(normal)
+    end
+  end,
+  Restart(),
+  [ra:cast_aux_command(amqqueue:get_pid(Queue), {dlx, setup}) ||
+    Queue <- rabbit_amqqueue:list(), amqqueue:get_type(Queue) =:= rabbit_quorum_queue],
+  Watch()
+end).
+`;
+
 export interface RabbitMqHome {
   readonly node: RabbitMqNode;
   readonly managementPort?: number;
@@ -62,7 +87,7 @@ export async function newRabbitMqHome(options: RabbitMqOptions): Promise<RabbitM
     '',
   ];
   await writeFile(at('rabbitmq.conf'), lines.join('\n'));
-  await writeFile(at('console.erl'), consoleScript(consolePort));
+  await writeFile(at('console.erl'), consoleScript(consolePort) + DEAD_LETTER_WATCHDOG);
 
   const bin = rabbitMqBin();
   const env: Record<string, string> = {
