@@ -144,8 +144,8 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
         workflowId: reference(id),
         workflowInputs: { mappingMode: 'defineBelow', value: {}, schema: [] },
       }),
-    agent: () =>
-      base('Agent', '@n8n/n8n-nodes-langchain.agent', newestAgent(), {
+    agent: (version = newestAgent()) =>
+      base('Agent', '@n8n/n8n-nodes-langchain.agent', version, {
         promptType: 'define',
         text: 'Do what your tool is for.',
         options: {},

@@ -94,7 +94,12 @@ export const promtool = (): string =>
 export const node24 = (): string => place('AGENT_SWARM_NODE', 'Node 24');
 
 /** Returns the folder whose `node_modules` contains n8n. */
-export const n8nFolder = (): string => place('AGENT_SWARM_N8N', 'n8n');
+export function n8nFolder(): string {
+  // Fail on every machine, because `npm test` runs the unit tests without installing n8n.
+  const test = typeof expect === 'undefined' ? undefined : expect.getState().testPath;
+  if (test?.includes('/test/unit/')) throw new Error('A unit test must not need an installed n8n.');
+  return place('AGENT_SWARM_N8N', 'n8n');
+}
 
 export function n8nVersion(): string {
   const manifest = join(n8nFolder(), 'node_modules', 'n8n', 'package.json');

@@ -19,7 +19,7 @@ const reading = (code: string, name = 'Use'): NodeDraft =>
 const coded = (jsCode: string): NodeDraft => builtIn('Use', 'code', 2, { jsCode });
 const SETTINGS = builtIn('Settings', 'set', 3.4);
 const IF = node.when('If', 'a', 'b');
-const AGENT = { ...node.agent(), typeVersion: 3.1 };
+const AGENT = node.agent(3.1);
 
 interface Around {
   readonly trigger?: object;
