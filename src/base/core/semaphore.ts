@@ -1,32 +1,38 @@
-/**
- * An operation's slot in the semaphore is freed after this many ms, so that a hung operation cannot block those
- * waiting.
- */
-const LONG_MS = 5000;
-
 /** Limits how many operations run at a time. Waiting operations start in FIFO order. */
 export class Semaphore {
-  private readonly waiting: (() => void)[] = [];
+  private readonly waiting: { readonly weight: number; start(): void }[] = [];
 
-  constructor(private permits: number) {}
+  /** @param longMs an operation's permits are freed after this time, so that a hung operation cannot block the others */
+  constructor(
+    private permits: number,
+    private readonly longMs = 5000,
+  ) {}
 
-  async run<T>(operation: () => Promise<T>): Promise<T> {
-    if (this.permits > 0) this.permits -= 1;
-    else await new Promise<void>((resolve) => this.waiting.push(resolve));
+  /** @param weight the number of permits that the operation needs. It must not exceed the semaphore's. */
+  async run<T>(operation: () => Promise<T>, weight = 1): Promise<T> {
+    if (this.waiting.length === 0 && this.permits >= weight) this.permits -= weight;
+    else await new Promise<void>((start) => this.waiting.push({ weight, start }));
     let isOver = false;
     const release = () => {
       if (isOver) return;
       isOver = true;
-      const next = this.waiting.shift();
-      if (next) next();
-      else this.permits += 1;
+      this.permits += weight;
+      this.startWaiting();
     };
-    const long = setTimeout(release, LONG_MS);
+    const long = setTimeout(release, this.longMs);
     try {
       return await operation();
     } finally {
       clearTimeout(long);
       release();
+    }
+  }
+
+  private startWaiting(): void {
+    for (let [next] = this.waiting; next && next.weight <= this.permits; [next] = this.waiting) {
+      this.waiting.shift();
+      this.permits -= next.weight;
+      next.start();
     }
   }
 }

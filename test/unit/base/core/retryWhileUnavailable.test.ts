@@ -116,3 +116,19 @@ test('a semaphore passes its permit on when the holder fails or hangs for 5 s', 
   expect(log).toEqual(['hangs', 'fails', 'last']);
   jest.useRealTimers();
 });
+
+test('a heavy operation waits for enough permits, and lighter ones do not overtake it', async () => {
+  const semaphore = new Semaphore(4);
+  const started: string[] = [];
+  let end!: () => void;
+  const runs = [
+    semaphore.run(() => new Promise<void>((resolve) => (end = resolve)), 2),
+    semaphore.run(async () => void started.push('heavy'), 4),
+    semaphore.run(async () => void started.push('light')),
+  ];
+  await Promise.resolve();
+  expect(started).toEqual([]);
+  end();
+  await Promise.all(runs);
+  expect(started).toEqual(['heavy', 'light']);
+});
