@@ -12,6 +12,7 @@ import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
 import { parallelOutputField } from '../lib/forms/parallelOutput';
 import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
+import { RESUME_PATH } from '../lib/n8nInternals/resuming/resume';
 
 const {
   joinIntent: _intent,
@@ -112,9 +113,7 @@ export const runInParallelDescription: INodeTypeDescription = {
       httpMethod: 'POST',
       responseMode: 'onReceived',
       responseData: 'noData',
-      // Make the resume URL specific to this node, so that a late request cannot resume the execution while it waits at
-      // another node.
-      path: '={{ $nodeId }}',
+      path: RESUME_PATH,
       isFullPath: true,
       restartWebhook: true,
     },

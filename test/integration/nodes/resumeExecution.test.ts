@@ -12,7 +12,7 @@ test("a resume request over local HTTPS accepts a certificate issued for n8n's p
   const authority = await newAuthority();
   const own = await authority.issue('n8n.example.com', 'DNS:n8n.example.com');
   const asked: string[] = [];
-  const answers = [200, 409, 404];
+  const answers = [200, 409, 404, 404];
   const server = createServer({ cert: own.cert, key: own.key }, (request, response) => {
     asked.push(`${request.method} ${request.url}`);
     response.writeHead(answers.shift() ?? 500).end('{}');
@@ -34,7 +34,11 @@ test("a resume request over local HTTPS accepts a certificate issued for n8n's p
     await expect(resume()).rejects.toThrow(
       `n8n returned 404 at https://127.0.0.1:${port}/webhook-waiting/17/a1`,
     );
-    expect(asked).toEqual(Array(3).fill('POST /webhook-waiting/17/a1?signature=f00d'));
+    expect(asked).toEqual(
+      ['a1', 'a1', 'a1', 'run-in-parallel'].map(
+        (path) => `POST /webhook-waiting/17/${path}?signature=f00d`,
+      ),
+    );
   } finally {
     jest.restoreAllMocks();
     server.closeAllConnections();

@@ -27,6 +27,15 @@ import { isTimerArmed } from './resumeTimer';
  * Resumes an execution that is suspended at Run in Parallel, using the webhook URL that n8n provides for Wait nodes.
  */
 
+const SHARED_PATH = 'run-in-parallel';
+
+/**
+ * The path of the resume webhook. It names the node, so that a late request cannot resume the execution while it waits at
+ * another node. In combined binary mode, n8n 2.40's expression engine throws for any variable outside an execution. All
+ * Run in Parallel nodes then share a path, which is safe because a node that is resumed too early suspends again.
+ */
+export const RESUME_PATH = `={{ (() => { try { return $nodeId; } catch (error) { return '${SHARED_PATH}'; } })() }}`;
+
 /**
  * Checks in n8n's database whether the execution is ready to be resumed. Without this check, a resume request could
  * reach a running execution, for which n8n logs an error. Before n8n 2.14, it could also resume an unrelated execution
@@ -82,13 +91,20 @@ export async function resumeExecution(
   context: ITriggerFunctions,
   waiting: WaitingExecution,
 ): Promise<void> {
-  const { url, isOwn } = resumeUrl(waiting, additionalData(context).webhookWaitingBaseUrl);
+  const { webhookWaitingBaseUrl: publicUrl } = additionalData(context);
+  const { url, isOwn } = resumeUrl(waiting, publicUrl);
   const [where, hint] = [`${url.origin}${url.pathname}`, isOwn ? OWN_HINT : PUBLIC_HINT];
-  const status = await post(url, isOwn).catch((error: unknown) => {
-    const isTimeout = (error as Error).name === 'AbortError';
-    const reason = isTimeout ? `no response in ${RESPONSE_TIMEOUT_MS / 1000} s` : messageOf(error);
-    throw new UnavailableError('unreachable', `The request to ${where} failed: ${reason}`, hint);
-  });
+  const request = (to: URL) =>
+    post(to, isOwn).catch((error: unknown) => {
+      const isTimeout = (error as Error).name === 'AbortError';
+      const reason = isTimeout
+        ? `no response in ${RESPONSE_TIMEOUT_MS / 1000} s`
+        : messageOf(error);
+      throw new UnavailableError('unreachable', `The request to ${where} failed: ${reason}`, hint);
+    });
+  let status = await request(url);
+  if (status === 404)
+    status = await request(resumeUrl({ ...waiting, node: SHARED_PATH }, publicUrl).url);
   // 409: the execution has been resumed or has ended in the meantime.
   if (status < 300 || status === 409) return;
   throw new RejectedError('not_found', `n8n returned ${status} at ${where}`, hint);
