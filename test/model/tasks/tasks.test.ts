@@ -175,6 +175,19 @@ describe.each([
   });
 });
 
+test('a resend publishes a dead letter that a crash has left unpublished, if the failed message is lost', async () => {
+  await expectEachTaskToEnd(async (simulation) => {
+    await simulation.take(0, 9);
+    await simulation.end({ kind: 'stopped', error: { name: 'E', message: 'no' } }, 0);
+    while ((await simulation.hashOf('a')).state === 'running') await simulation.process(0).steps(1);
+    simulation.crash(0);
+    expect(await simulation.hashOf('a')).toMatchObject({ state: 'dead_lettered', published: '0' });
+    expect(simulation.broker.ready.splice(0)).toHaveLength(1);
+    await waitUntilOverdue(simulation);
+    simulation.publish({ key: 'a', version: 0 }, 'late');
+  });
+});
+
 describe.each(['queue', 'tenant'] as const)(
   'after Cancel All for its %s, a waiting task',
   (kind) => {

@@ -171,11 +171,13 @@ end
 
 local function when_dead_lettered(key, delivery, task, is_replay)
   if is_replay then return begin(key, delivery, start_next(key, task, delivery, true)) end
-  -- Republish the dead letter if RabbitMQ never confirmed it. Two kinds of delivery cause this:
+  -- Republish the dead letter if RabbitMQ never confirmed it. Three kinds of delivery cause this:
   -- - The failed message (`from`) is redelivered. This is the normal case.
   -- - An unknown retry message arrives after Redis has lost data. The failed message may already be acked, so it may
   --   never be redelivered.
-  if task.published ~= '1' and (is_message(delivery, task.from) or delivery.is_lost_retry) then
+  -- - The task is sent again, and the failed message is overdue, as after a restore of RabbitMQ.
+  local is_overdue = now_ms > (tonumber(task.ended) or now_ms) + grace
+  if task.published ~= '1' and (is_message(delivery, task.from) or delivery.is_lost_retry or is_overdue) then
     return {'dead_letter_unpublished', task.dead_id, task.reason, task.failure}
   end
   if delivery.is_own or delivery.is_lost_retry then
