@@ -44,7 +44,7 @@ export const LEVELS = {
   'nodes/lib': [
     ['forms'],
     ['legacyForms', 'n8nInternals'],
-    ['langchain', 'activation'],
+    ['langchain', 'activation', 'files'],
     ['executions'],
     ['metering'],
     ['steps'],

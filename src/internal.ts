@@ -4,7 +4,8 @@
  * This is not a public API: any name here can change or disappear in any release.
  */
 export { Alarm } from './base/core/alarm';
-export { checkDepth, withinStack } from './base/core/depth';
+export { chunksOf } from './base/core/chunks';
+export { checkDepth, MAX_LEVELS, withinStack } from './base/core/depth';
 export {
   formatError,
   isAgentSwarmError,
@@ -14,7 +15,7 @@ export {
   ValidationError,
 } from './base/core/errors';
 export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './base/core/fields';
-export { counted, duration, figure } from './base/core/format';
+export { counted, duration, figure, sum } from './base/core/format';
 export { isObject, type Json, jsonIn, type JsonObject } from './base/core/json';
 export { getOrInsert, memoize, perObject } from './base/core/maps';
 export { mask } from './base/core/mask';
@@ -49,6 +50,16 @@ export {
 export { urlIn } from './base/core/values/urls';
 export { adviceOf } from './base/domain/advice';
 export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './base/domain/events';
+export {
+  type Attachments,
+  checkFileLimits,
+  type FileContent,
+  type FileInfo,
+  type FileSource,
+  type FileStore,
+  infoOf,
+  withDistinctFields,
+} from './base/domain/files';
 export { type ClosedBy, groupSchema, readJoinKey } from './base/domain/groups';
 export type {
   DeliveryItem,
@@ -73,7 +84,7 @@ export {
   usageSchema,
 } from './base/domain/rateLimits';
 export type { ProviderLimits } from './base/domain/reportedLimits';
-export type { TaskOutput } from './base/domain/result';
+export type { ResultReport, TaskOutput } from './base/domain/result';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -213,13 +224,24 @@ export { type Booking, reportRefusal, RequestCosts } from './engine/metering/req
 export { beginTaskRequest, type OpenTaskRequest } from './engine/metering/taskRequests';
 export { describeAssumedPrice } from './engine/metering/unpricedModels';
 export {
-  checkPayloadSize,
+  copyFile,
+  filesOfPayload,
+  isMissingFile,
+  openFiles,
+  type PayloadFile,
+  readFilePayload,
+  storeLargeFile,
+} from './engine/payloads/filePayloads';
+export { sweepFiles } from './engine/payloads/fileSweep';
+export { FILES_AT_ONCE, readAttachments } from './engine/payloads/fileTransfer';
+export {
   deletePayload,
-  type LoadedPayload,
   loadPayload,
+  MAX_PAYLOAD_BYTES,
   type Payload,
   storePayload,
 } from './engine/payloads/payloads';
+export { missingFiles } from './engine/payloads/resultPayloads';
 export { previewJson, previewMessage, previewSamples } from './engine/preview/preview';
 export {
   readSamples,
@@ -287,6 +309,7 @@ export {
   type Step,
   type StepFailure,
 } from './engine/tasks/steps/step';
+export type { FileAccess } from './engine/tasks/steps/stepFiles';
 export { type Place as StepPlace, StepTree } from './engine/tasks/steps/stepTree';
 export { readJournal, type StoredJournal } from './engine/tasks/steps/storage';
 export { attemptsSince } from './engine/tasks/steps/summary';
@@ -324,6 +347,7 @@ export {
   reportOutcomeWithRetry,
 } from './engine/tasks/outcomes/reportOutcome';
 export { fittingResult } from './engine/tasks/outcomes/resultSchema';
+export { rescueFiles } from './engine/tasks/outcomes/storeResult';
 export {
   createdBy,
   type CreatedItem,

@@ -156,18 +156,31 @@ export function passThroughOperation<F extends Form, O extends Form>(
  * @param prepare called once per node run; returns the function that processes each item
  * @param labels the form label for each internal setting name, for validation errors
  */
-export async function oneByOne(
+export function oneByOne(
   context: IExecuteFunctions,
   prepare: () => Promise<ForItem<object[]>>,
   labels: FieldLabels = {},
 ): Promise<INodeExecutionData[]> {
+  const asItems = async (): Promise<ForItem<Output[]>> => {
+    const forItem = await prepare();
+    return async (index) => (await forItem(index)).map((json) => ({ json: json as IDataObject }));
+  };
+  return itemsOneByOne(context, asItems, labels);
+}
+
+/** Like `oneByOne`, for an operation whose items can have files. */
+export async function itemsOneByOne(
+  context: IExecuteFunctions,
+  prepare: () => Promise<ForItem<Output[]>>,
+  labels: FieldLabels = {},
+): Promise<INodeExecutionData[]> {
   const results: INodeExecutionData[] = [];
-  let forItem: ForItem<object[]> | undefined;
+  let forItem: ForItem<Output[]> | undefined;
   for (const item of context.getInputData().keys()) {
     try {
       forItem ??= await prepare();
       const found = await forItem(item);
-      for (const json of found) results.push({ json: json as IDataObject, pairedItem: { item } });
+      for (const output of found) results.push({ ...output, pairedItem: { item } });
     } catch (error) {
       results.push(failedItem(context, withLabel(labels, error), [item]));
     }

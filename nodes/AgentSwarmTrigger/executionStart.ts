@@ -51,6 +51,7 @@ import { keepConnections } from '../lib/n8nInternals/otherExecutions/savedExecut
 import { isDetachedCall, requestOutput } from '../lib/n8nInternals/runData/lastOutput';
 import { readNumberField, toMs } from '../lib/forms/parameters';
 import { behaviourOf } from '../lib/forms/versions';
+import { requestFiles } from '../lib/executions/taskOutputs';
 import { asTasks, hasMovedColumn, releaseRows } from '../lib/executions/taskRows';
 import { ExecutionMeter } from '../lib/metering/executionMeter';
 import { startMetering } from '../lib/metering/meterExecution';
@@ -61,6 +62,7 @@ import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
 import { DEFAULTS } from './options';
 import { readRepeatable, readRetryFrom, waitsForTools } from './stepOptions';
+import { ArrivingFiles, withTaskFiles } from './taskFiles';
 
 /**
  * Prepares an execution before its other nodes run. This is called in the process that runs the execution, which may be
@@ -74,20 +76,28 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   const input = context.getInputData();
   const tasks = asTasks(input);
   if (input.some(hasMovedColumn)) hintOnce(context, MOVED_COLUMN, 'warning');
-  const held = new Set(await beginTasks(context, tasks));
+  const files = new ArrivingFiles(
+    context,
+    tasks.filter((_task, at) => input[at]?.binary),
+  );
+  const held = new Set(await beginTasks(context, tasks, files));
   return releaseRows(
     context,
-    input.filter((_item, at) => held.has(tasks[at] as INodeExecutionData)),
+    input.flatMap((item, at) => {
+      const task = tasks[at] as INodeExecutionData;
+      return held.has(task) ? withTaskFiles(context, item, files.of(task)) : [];
+    }),
   );
 }
 
 const MOVED_COLUMN =
   'The field "swarm" of this item is under swarm.original, because the task fields need that name. It gets its name back in results and new tasks.';
 
-/** @returns those of `items` whose lease is still held */
+/** @returns those of `items` whose lease is still held, and whose files have been loaded */
 async function beginTasks(
   context: IExecuteFunctions,
   items: readonly INodeExecutionData[],
+  files: ArrivingFiles,
 ): Promise<readonly INodeExecutionData[]> {
   const trigger = context.getNode();
   const { metersRequests, storesOutputAsResult, failsOnLastErrors } = behaviourOf(trigger);
@@ -96,16 +106,19 @@ async function beginTasks(
   }
   // Check task leases only in executions that the trigger started. When a user retries an execution by hand, it must
   // run even if its task was dead-lettered.
-  if (context.getMode() !== 'trigger') return items;
+  if (context.getMode() !== 'trigger') return await files.load(items);
   checkExecutionStart(context);
   watchErrors(context);
   storeUnreached(context);
   takeOverErrorWorkflow(context);
-  if (storesOutputAsResult) requestOutput(context, failsOnLastErrors);
+  if (storesOutputAsResult) {
+    requestOutput(context, failsOnLastErrors);
+    requestFiles(context, trigger);
+  }
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.
   if (!canFollowExecution(context)) {
     await watchPaidNodes(context, undefined, items);
-    return items;
+    return await files.load(items);
   }
   keepConnections(context);
   takeOwnNodes(context);
@@ -117,20 +130,29 @@ async function beginTasks(
   const redis = redisOfExecution(context);
   const hinting = hintAtSharing(context, items, redis).catch(() => undefined);
   const following = follow(context, items, redis);
-  onExecutionEnd(context, async (end) => {
-    endSpans(end);
-    await (await following).ended(end);
-  });
+  const withSettings: WithRedis = async (operation) => await withRedis(await redis, operation);
+  onExecutionEnd(
+    context,
+    () => Promise.resolve(withSettings),
+    async (end) => {
+      endSpans(end);
+      await (await following).ended(end);
+    },
+  );
   const { own, retried = [] } = (await following.catch(() => undefined)) ?? {};
   await hinting;
-  const isHeld = (_item: unknown, at: number) => own?.[at] ?? true;
-  await meterTasks(context, items, isHeld, redis);
-  const held = items.filter(isHeld);
-  const withSettings: WithRedis = async (operation) => await withRedis(await redis, operation);
+  const held = await files.load(items.filter((_item, at) => own?.[at] ?? true));
+  const running = new Set(held);
+  await meterTasks(
+    context,
+    items,
+    (_task, at) => running.has(items[at] as INodeExecutionData),
+    redis,
+  );
   await watchPaidNodes(context, redis, held);
   saveTurnsOnce(context, withSettings, tokensOf(held));
   obeyStop(context, () => Promise.resolve(withSettings));
-  if (held.length > 0) await recordSteps(context, items, withSettings, retried);
+  if (held.length > 0) await recordSteps(context, items, withSettings, retried, files);
   return held;
 }
 
@@ -144,6 +166,7 @@ async function recordSteps(
   items: readonly INodeExecutionData[],
   withRedis: WithRedis,
   retried: readonly LiveToken[],
+  files: ArrivingFiles,
 ): Promise<void> {
   const node = context.getNode();
   const [token] = tokensOf(items);
@@ -167,6 +190,7 @@ async function recordSteps(
     withRedis,
     retryFrom,
     isRetry: retried.length > 0,
+    inputFiles: files.of(items[0]).map(({ binary }) => binary.id ?? ''),
     storesSteps: readFlag(storeInput, 'Store Input') ?? true,
     taskTimeoutMs: readTaskTimeoutMs(context),
     settings: {

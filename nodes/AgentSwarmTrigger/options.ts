@@ -7,6 +7,7 @@ import {
   triggerSchema,
 } from '../../src/internal';
 import { field, shownIf } from '../lib/forms/fields';
+import { returnFilesField } from '../lib/forms/fileOptions';
 import { itemShapeField } from '../lib/forms/itemShape';
 import { KIB } from '../lib/forms/parameters';
 import { limitsIfNewField, rateLimitField } from '../lib/forms/rateLimitFields';
@@ -495,6 +496,7 @@ export const commonOptions = {
   itemShape: itemShapeField,
   messages: field.group('Message Format', messageFields, { show: since('hasShortForms') }),
   rateLimit,
+  returnFiles: returnFilesField,
   timeouts,
   storeInput: field.flag(
     'Store Input',

@@ -32,10 +32,11 @@ import { type ItemShape, readItemShape } from '../lib/forms/itemShape';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { runningWorkflow } from '../lib/n8nInternals/runningExecution/execution';
 import { checkWorker } from '../lib/workerCheck/checkWorker';
-import { SeenFields } from '../lib/workerCheck/seenFields';
+import { fieldsOfItem, SeenFields } from '../lib/workerCheck/seenFields';
 import { loadWorker } from '../lib/workerCheck/worker';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
 import { isTestDataAutomatic, readConsumerSettings, readTestJson } from './settings';
+import { loadTaskFiles, withTaskFiles } from './taskFiles';
 
 /** The task that an automatic test returns as a last resort. It has no `ref` or IDs that could match a user's records. */
 const EXAMPLE = {
@@ -57,7 +58,15 @@ const EXAMPLE = {
  */
 export async function readTestItems(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const shape = readItemShape(context.getNode());
-  const items = toNodeItems(await readTestTasks(context, shape), shape);
+  const tasks = await readTestTasks(context, shape);
+  const items: INodeExecutionData[] = [];
+  for (const [at, item] of toNodeItems(tasks, shape).entries()) {
+    const claims = tasks[at]?.agent_swarm_files?.claims;
+    const files =
+      claims &&
+      (await loadTaskFiles(context, withRedisOf(await readRedisSettings(context)), claims));
+    items.push(withTaskFiles(context, item, files));
+  }
   await warnOfMistakes(context, items);
   return releaseRows(context, items);
 }
@@ -70,7 +79,7 @@ async function warnOfMistakes(
   const { name } = context.getNode();
   const graph = runningWorkflow(context) ?? graphOf(context);
   const worker = await loadWorker(context, graph, (node) => node.name === name, 'draft');
-  const seen = new SeenFields(items.map(({ json }) => json));
+  const seen = new SeenFields(items.map(fieldsOfItem));
   for (const mistake of worker ? checkWorker(worker, { seen }) : [])
     hintOnce(context, describeMistake(mistake), 'warning');
 }

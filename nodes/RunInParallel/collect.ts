@@ -1,16 +1,23 @@
-import type { IDataObject } from 'n8n-workflow';
+import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import {
   type ChildReport,
+  chunksOf,
+  type ClosedBy,
+  FILES_AT_ONCE,
   getGroup,
   isSentFor,
   type JsonObject,
   readSentData,
   type UsageReport,
+  type WithRedis,
 } from '../../src/internal';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
+import { resultFileLoader, type WithFiles } from '../AgentSwarm/resultFiles';
+import type { LoadedFile } from '../lib/files/itemFiles';
 import { nodeError } from '../lib/forms/errors';
+import { includesFiles } from '../lib/forms/fileOptions';
 import { hintOnce } from '../lib/forms/hints';
 import { outputsRows } from '../lib/forms/parallelOutput';
 import { describeEnd } from './failures';
@@ -29,6 +36,8 @@ export interface EndedChild {
   readonly row: IDataObject;
   /** Whether the result is the output of the worker's last node. */
   readonly isOutput: boolean;
+  /** The result's files, as files of this execution. */
+  readonly files: readonly LoadedFile[];
   readonly verdict: ChildVerdict;
 }
 
@@ -75,8 +84,10 @@ export async function collect(
   if (!isSame) hintOnce(context, EARLIER_PLAN, 'warning');
   const group = await withRedis((redis) => getGroup(redis, id));
   const input = context.getInputData();
+  const loaded = await withFiles(context, withRedis, results, group.closed_by);
+  const needsFiles = includesFiles(context);
   return {
-    children: results.map(({ output, ...result }) => {
+    children: loaded.map(({ report: { output, ...result }, files }) => {
       const position = positions[result.index] ?? result.index;
       const from = isSame ? sourceOf(position, items) : representatives(context, peers);
       const row = childrenFrom === 'list' ? data[result.index] : input[from[0] ?? 0]?.json;
@@ -86,7 +97,8 @@ export async function collect(
         position,
         row: row ?? {},
         isOutput: output !== undefined,
-        verdict: verdictOf(result, group.closed_by, hasRows && output === 'no_items'),
+        files,
+        verdict: verdictOf(result, group.closed_by, hasRows && output === 'no_items', needsFiles),
       };
     }),
     hasParentTask,
@@ -94,6 +106,23 @@ export async function collect(
     hasEnough: group.closed_by === 'enough',
     usage: group.swarm_usage ?? group.usage,
   };
+}
+
+/** Loads the files of the results that the node outputs. */
+async function withFiles<Child extends ChildReport>(
+  context: IExecuteFunctions,
+  withRedis: WithRedis,
+  children: readonly Child[],
+  closedBy: ClosedBy | undefined,
+): Promise<WithFiles<Child>[]> {
+  const loaded = children.map((report): WithFiles<Child> => ({ report, files: [] }));
+  const wanted = [...children.entries()].filter(
+    ([, child]) => child.files_claim !== undefined && verdictOf(child, closedBy).kind === 'done',
+  );
+  const loadFiles = resultFileLoader(context, withRedis);
+  for (const chunk of chunksOf(wanted, FILES_AT_ONCE))
+    await Promise.all(chunk.map(async ([at, child]) => (loaded[at] = await loadFiles(child))));
+  return loaded;
 }
 
 const EARLIER_PLAN =

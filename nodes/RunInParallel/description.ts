@@ -10,6 +10,7 @@ import {
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
+import { includeFilesField } from '../lib/forms/fileOptions';
 import { parallelOutputField } from '../lib/forms/parallelOutput';
 import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
 import { RESUME_PATH } from '../lib/n8nInternals/resuming/resume';
@@ -20,6 +21,7 @@ const {
   groupId: _group,
   deadlineMinutes,
   maxCostPerSwarm,
+  includeFiles: _files,
   ...shared
 } = fanOutOptions;
 
@@ -75,6 +77,9 @@ const shownForm = {
       'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the workflow continues with the others.',
     ),
     maxCostPerSwarm: shownIf(before('hasSections'), maxCostPerSwarm),
+    includeFiles: includeFilesField(
+      "Whether each item's files go to the worker, and the worker's files return with the result. A failed item keeps its own files.",
+    ),
     parallelOutput: parallelOutputField,
     ...shared,
   }),

@@ -1,6 +1,7 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { type GroupOrItems, withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
+import { withResultFiles } from '../AgentSwarm/resultFiles';
 import { failIfUnhandled } from '../lib/executions/unhandledFailures';
 import { behaviourOf } from '../lib/forms/versions';
 import { isConnected } from '../lib/n8nInternals/runData/nodeRuns';
@@ -8,7 +9,7 @@ import type { EndedChild, EndedGroup } from './collect';
 import { failedChild, isForErrorOutput } from './failures';
 import { outputsRows } from '../lib/forms/parallelOutput';
 import { itemOf } from './pairing';
-import { failedRow, inRowOrder, resultItems } from './rows';
+import { failedRow, inRowOrder, resultItems, withInputFiles } from './rows';
 
 /** The index of the Failed output. */
 const FAILED = 1;
@@ -18,13 +19,18 @@ export function outputsOf(
   context: IExecuteFunctions,
   parts: readonly GroupOrItems<EndedGroup>[],
 ): INodeExecutionData[][] {
-  if (behaviourOf(context.getNode()).hasFailedOutput) return doneAndFailed(context, parts);
+  if (behaviourOf(context.getNode()).hasFailedOutput) {
+    const [done = [], failed = []] = doneAndFailed(context, parts);
+    return [done, withInputFiles(context, failed)];
+  }
   return [parts.flatMap((part) => (Array.isArray(part) ? part : everyChild(context, part)))];
 }
 
 const everyChild = (context: IExecuteFunctions, { children, waitsForAll }: EndedGroup) =>
-  children.map(({ json, from }) =>
-    isForErrorOutput(context, json, waitsForAll) ? failedChild(json, from) : itemOf(json, from),
+  children.map(({ json, from, files }) =>
+    isForErrorOutput(context, json, waitsForAll)
+      ? failedChild(json, from)
+      : withResultFiles(context, itemOf(json, from), files),
   );
 
 function doneAndFailed(
@@ -37,7 +43,9 @@ function doneAndFailed(
   const done = parts.flatMap((part) => {
     // n8n moves the error items from here to the error output. Retry On Fail notices them only in the first output.
     if (Array.isArray(part)) return hasErrorOutput ? part : [];
-    return childrenOf(part, 'done').map(reportOf);
+    return childrenOf(part, 'done').map((child) =>
+      withResultFiles(context, reportOf(child), child.files),
+    );
   });
   // Continue When tolerates these failures, so they must not fail the execution.
   const failuresIn = (group: EndedGroup) =>
@@ -54,7 +62,7 @@ function doneAndFailed(
   const results = inRowOrder(groups.flatMap((group) => childrenOf(group, 'done')));
   const failures = inRowOrder(groups.flatMap(failuresIn));
   return [
-    [...results.flatMap(resultItems), ...(hasErrorOutput ? errors : [])],
+    [...results.flatMap((child) => resultItems(context, child)), ...(hasErrorOutput ? errors : [])],
     [
       ...failures.map(({ row, from, verdict }) =>
         failedRow(context, row, from, verdict.kind === 'failed' ? verdict.message : ''),

@@ -1,6 +1,15 @@
-import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+import type {
+  IBinaryKeyData,
+  IDataObject,
+  IExecuteFunctions,
+  INodeExecutionData,
+  IPairedItemData,
+} from 'n8n-workflow';
 
 import { isObject } from '../../src/internal';
+import { attachFiles } from '../lib/files/itemFiles';
+import { FILES_FIELD, isCombinedMode } from '../lib/files/jsonFiles';
+import { includesFiles } from '../lib/forms/fileOptions';
 import type { EndedChild } from './collect';
 import { itemOf } from './pairing';
 
@@ -13,13 +22,21 @@ export const inRowOrder = (children: readonly EndedChild[]): EndedChild[] =>
   );
 
 /** Returns the worker's items for a child that is done. */
-export function resultItems({ json, from, isOutput }: EndedChild): INodeExecutionData[] {
+export function resultItems(
+  context: IExecuteFunctions,
+  { json, from, isOutput, files }: EndedChild,
+): INodeExecutionData[] {
   const { result } = json;
   if (result === undefined) return [];
   // The output of a last node is stored as a list if it has several items. A list from Task: Complete is one value.
   const areItems = isOutput && Array.isArray(result) && result.length > 1 && result.every(isObject);
   const values = areItems ? result : [result];
-  return values.map((value) => itemOf(isObject(value) ? value : { result: value }, from));
+  return values.map((value, at) => {
+    const own = files.filter(({ item = 0 }) => item === at);
+    return isObject(value)
+      ? attachFiles(context, itemOf(value, from), own)
+      : attachFiles(context, itemOf({ result: value }, from), own, ['result']);
+  });
 }
 
 /** The keys by which n8n recognises an error item, and moves it to the node's error output. */
@@ -37,4 +54,20 @@ export function failedRow(
     context.getNode().onError === 'continueErrorOutput' &&
     Object.keys(json).every((key) => ERROR_KEYS.includes(key));
   return itemOf(wouldMove ? { ...json, failed: true } : json, from);
+}
+
+/** Gives the items of the Failed output the files of their input items, so that they can be sent again. */
+export function withInputFiles(
+  context: IExecuteFunctions,
+  failed: INodeExecutionData[],
+): INodeExecutionData[] {
+  if (failed.length === 0 || !includesFiles(context)) return failed;
+  const input = context.getInputData();
+  return failed.map((item) => {
+    const [only, other] = item.pairedItem as IPairedItemData[];
+    const { json, binary } = (only && !other && input[only.item]) || {};
+    // A report does not have the input's JSON, where combined binary mode keeps the files.
+    const inJson = isCombinedMode(context) && (json?.[FILES_FIELD] as IBinaryKeyData | undefined);
+    return binary || inJson ? { ...item, binary: { ...inJson, ...binary } } : item;
+  });
 }

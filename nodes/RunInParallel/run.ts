@@ -1,5 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
+import type { FileContent } from '../../src/internal';
 import {
   type GroupOrItems,
   mapGroups,
@@ -35,6 +36,12 @@ import { type InPlace, prepareInPlace } from './waitInPlace';
 
 /** The output while the execution is suspended. The canvas would count any item as done. */
 const noItems = (): INodeExecutionData[][] => [[]];
+
+/** Keeps the hashes of the input's files with the execution, so that the resumed node need not read them again. */
+function knownFilesOf(context: IExecuteFunctions): Record<string, FileContent> {
+  const state = context.getContext('node') as { files?: Record<string, FileContent> };
+  return (state.files ??= {});
+}
 
 /**
  * Sends the child tasks, waits for them to finish, and returns their items for each output.
@@ -74,7 +81,12 @@ async function sendAndCollect(
 ): Promise<INodeExecutionData[][]> {
   const run = new OperationContext(context, form);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
-  const all = await planGroups(run, { form, allowsEmpty: true, failed });
+  const all = await planGroups(run, {
+    form,
+    allowsEmpty: true,
+    failed,
+    knownFiles: knownFilesOf(context),
+  });
   let planned = all.filter((group) => Array.isArray(group) || group.children.length > 0);
   if (isTest(context) && !isResumed) {
     planned = await mapGroups(planned, failed, (group: PlannedGroup) => requireWorker(run, group));

@@ -35,7 +35,10 @@ export function sender(
     part: number,
   ): Promise<SentGroup> {
     const requests = wanted.map((position) => children[position] as ChildRequest);
-    const content = requests.map(({ traceparent: _ofAttempt, ...request }) => request);
+    const content = requests.map(({ traceparent: _ofAttempt, ...request }) => ({
+      ...request,
+      files: request.files?.sha256,
+    }));
     const sentBy = part === 0 ? origin.name : `${origin.name} ${sha256(wanted.join())}`;
     const asked = [sentBy, sha256(JSON.stringify(content))];
     // The publisher connects lazily, so a resumed execution with nothing left to send can collect its results while

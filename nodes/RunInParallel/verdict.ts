@@ -6,7 +6,7 @@ import type { ChildReport, ClosedBy } from '../../src/internal';
  * | verdict | child |
  * |---|---|
  * | done | has a result, or is known to have output no items |
- * | failed | was dead-lettered, canceled or not sent; missed the deadline; is done, but has no result |
+ * | failed | was dead-lettered, canceled or not sent; missed the deadline; is done, but lacks its result or the result's files |
  * | unneeded | had not ended when Continue When was met, or could no longer be met |
  */
 export type ChildVerdict =
@@ -19,11 +19,15 @@ const failed = (reason: string, message: string): ChildVerdict => ({
   message,
 });
 
-/** @param isEmpty whether the child has output no items, and the node outputs items instead of reports */
+/**
+ * @param isEmpty whether the child has output no items, and the node outputs items instead of reports
+ * @param needsFiles whether Include Files is on
+ */
 export function verdictOf(
   child: ChildReport,
   closedBy: ClosedBy | undefined,
   isEmpty = false,
+  needsFiles = false,
 ): ChildVerdict {
   const { state, late, reason = state, message, result, result_omitted: omitted } = child;
   // A late child stays unneeded even if it has a result by now, so that a retry of the parent gets the same items.
@@ -31,6 +35,8 @@ export function verdictOf(
   if (isDecidedEarly && (state === 'open' || late)) return { kind: 'unneeded' };
   switch (state) {
     case 'done':
+      if (needsFiles && omitted?.reason === 'files_missing')
+        return failed(omitted.reason, omitted.message);
       if (result !== undefined || isEmpty) return { kind: 'done' };
       return omitted ? failed(omitted.reason, omitted.message) : failed('no_result', NO_RESULT);
     case 'open':

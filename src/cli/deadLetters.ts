@@ -215,7 +215,7 @@ function copyPrinter({ archive, out, error }: Terminal, { withRedis }: DeadLette
       for (const [claim, payload] of Object.entries(copy.original.payloads ?? {})) {
         if (payload) continue;
         const why = withRedis
-          ? 'it has expired, or the message is not signed for this Redis and --prefix'
+          ? 'it holds files in the store of n8n, has expired, or the message is not signed for this Redis and --prefix'
           : 'without --redis it stays in Redis until it expires';
         error(
           formatLines([`The copy of ${deadLetter.id} is missing the payload ${claim}: ${why}.`]),

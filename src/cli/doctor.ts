@@ -12,7 +12,7 @@ import { type RedisClient, withRedis } from '../base/redis/client';
 import { currentQueues, registeredQueues, type RegisteredQueue } from '../engine/queues/queues';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
-import { claimFindings, redisFindings } from './doctor/redis';
+import { claimFindings, fileFindings, redisFindings } from './doctor/redis';
 import { lostTaskFindings } from './doctor/lostTasks';
 import { queueFindings, taskCountFindings } from './doctor/queues';
 import { formatFindings } from './doctor/report';
@@ -99,7 +99,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
     run(check, source, () => withRedis(settings, find));
   await runOnRedis('redis', 'Redis', async (redis) => {
     queues = await registeredQueues(redis);
-    const found = await redisFindings(redis, queuesInUse());
+    const found = [...(await redisFindings(redis, queuesInUse())), ...(await fileFindings(redis))];
     // Drop the "unused key prefix" finding if a trigger has recorded a start failure under this prefix, which shows
     // that the prefix is correct.
     return found.filter(({ check }) => check !== 'redis_prefix' || !snapshot.startFailures?.length);

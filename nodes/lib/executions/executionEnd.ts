@@ -4,13 +4,23 @@ import {
   type ExecutionEnd,
   isServiceError,
   perObject,
+  REPORT_WAIT_MS,
   reportExecutionEnd,
   reportExecutionEndWithRetry,
+  rescueFiles,
+  retryWhileUnavailable,
   type RunEnd,
   type RunError,
   type WithRedis,
 } from '../../../src/internal';
-import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
+import {
+  type FinderContext,
+  isStartedByTask,
+  liveTokenOf,
+  liveTokensIn,
+  ownDeliveries,
+  startTasksOf,
+} from './deliveryFinder';
 import { readRecordedError } from './errors/recorded';
 import { failedStepsOf, readUnobservedCalls, watchSteps } from './failedSteps';
 import { registerCaller } from './failExecution';
@@ -27,6 +37,8 @@ import {
 } from '../n8nInternals/runningExecution/execution';
 import { CANCELLATION, wordingsOf } from '../n8nInternals/access/n8nTexts';
 import { errorsWith, lastModelError } from '../n8nInternals/runData/nodeRuns';
+import type { FileContext } from '../n8nInternals/instance/fileStore';
+import { callerIn } from '../n8nInternals/otherExecutions/executionRecord';
 
 /**
  * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced
@@ -147,7 +159,8 @@ const followed = new WeakSet<object>();
  * Only the first call to this function in an execution has any effect.
  */
 export function onExecutionEnd(
-  context: Pick<IExecuteFunctions, 'getExecutionId' | 'getExecutionContext'>,
+  context: FileContext & Pick<IExecuteFunctions, 'getExecutionId' | 'getExecutionContext'>,
+  openRedis: () => Promise<WithRedis | undefined>,
   ended: (end: ExecutionEnd) => Promise<void>,
 ): void {
   const key = executionKey(context);
@@ -156,7 +169,7 @@ export function onExecutionEnd(
   if (!key || !canFollowExecution(context) || followed.has(key)) return;
   followed.add(key);
   const execution = context.getExecutionId();
-  const outputsOf = perObject((record: IRun['data']) => taskOutputsOf(execution, record));
+  const outputsOf = perObject((record: IRun['data']) => taskOutputsOf(context, execution, record));
   const readEnd = (run: IRun): ExecutionEnd => {
     const end = endOf(run);
     const outputs = end.kind === 'succeeded' && outputsOf(run.data);
@@ -169,13 +182,33 @@ export function onExecutionEnd(
     if (end.kind === 'stopped' && isTimeout) return timedOut(execution);
     return { ...end, error: keptOf(end.error, execution) };
   };
-  beforeSavingSuccess(context, ({ data }) => warnOfLastErrors(data, outputsOf(data)));
+  beforeSavingSuccess(context, async ({ data }) => {
+    warnOfLastErrors(data, outputsOf(data));
+    await rescueOutputFiles(data, outputsOf(data), openRedis);
+  });
   afterExecution(context, async (run) => {
     await prepareEnd(key, run);
     const end = readEnd(run);
     if (end.kind === 'succeeded') await readUnobservedCalls(run.data);
     await ended({ ...end, failedSteps: failedStepsOf(run.data) }).catch(() => undefined);
   });
+}
+
+/** Stores the files of the tasks' results now, because n8n deletes the files of an execution that it does not save. */
+async function rescueOutputFiles(
+  record: IRun['data'],
+  outputs: ExecutionEnd['outputs'],
+  openRedis: () => Promise<WithRedis | undefined>,
+): Promise<void> {
+  for (const [key, output] of outputs ?? []) {
+    const files = output.kind === 'json' ? output.files : undefined;
+    const task =
+      files && liveTokensIn(startTasksOf(callerIn('', record))).find((one) => one.key === key);
+    const withRedis = task && (await openRedis());
+    if (!withRedis) continue;
+    const rescue = () => withRedis((redis) => rescueFiles(redis, task, files));
+    await retryWhileUnavailable(rescue, { limitMs: REPORT_WAIT_MS });
+  }
 }
 
 export function timedOut(execution: string): RunEnd {
@@ -191,7 +224,7 @@ export function timedOut(execution: string): RunEnd {
  * @param openRedis resolves to undefined if no Redis credential is selected
  */
 export function followResumed(
-  context: FinderContext & Pick<IExecuteFunctions, 'getExecutionId' | 'getMode'>,
+  context: FinderContext & FileContext & Pick<IExecuteFunctions, 'getExecutionId' | 'getMode'>,
   openRedis: () => Promise<WithRedis | undefined>,
 ): void {
   const mode = context.getMode();
@@ -201,7 +234,7 @@ export function followResumed(
   if (mode !== 'error' && isStartedByTask(context)) watchSteps(context);
   if (mode !== 'trigger' && mode !== 'retry') return;
   if (isStartedByTask(context)) registerCaller(context);
-  onExecutionEnd(context, async (end) => {
+  onExecutionEnd(context, openRedis, async (end) => {
     const tokens = ownDeliveries(context).flatMap((one) => liveTokenOf(one) ?? []);
     const withRedis = tokens.length > 0 && (await openRedis());
     // Do not report a failed batch: the execution's result does not show which task caused the failure.

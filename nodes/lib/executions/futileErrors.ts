@@ -29,7 +29,7 @@ interface FutileError {
 }
 
 const NO_FILE =
-  "The node needs a file, but its input item has none in that field. A task carries only JSON: load the file in the worker before this node, or correct the node's input field.";
+  "The node needs a file, but its input item has none in that field. Correct the node's input field, or turn on Options > Include Files in the node that sends the tasks. A node before this one may also have dropped the file.";
 
 const FUTILE_ERRORS: readonly FutileError[] = [
   {

@@ -13,6 +13,7 @@ import {
   stopForEngine2,
 } from '../n8nInternals/runningExecution/engine';
 import { isQueueMode } from '../n8nInternals/access/environment';
+import { type FileContext, fileStoreOf } from '../n8nInternals/instance/fileStore';
 import { watchPublications } from '../n8nInternals/instance/publication';
 import { checkReadiness, resumeExecution } from '../n8nInternals/resuming/resume';
 import {
@@ -55,6 +56,7 @@ export function n8nRuns(
   return {
     remote: isQueueMode(),
     reportsStarts: true,
+    fileStore: fileStoreOf(context),
     wasPublished: watchPublications(context),
     get reportsOutputs() {
       return behaviourOf(context.getNode()).storesOutputAsResult;
@@ -119,7 +121,7 @@ async function readExecutionEnd(
 ): Promise<SavedEnd | undefined> {
   const saved = await readSavedExecution(context, execution);
   const { record } = saved;
-  const end = endOfSaved(execution, saved);
+  const end = endOfSaved(context, execution, saved);
   if (!end || !record) return end;
   if (end.kind === 'succeeded') await readUnobservedCalls(record);
   return {
@@ -129,12 +131,19 @@ async function readExecutionEnd(
   };
 }
 
-function endOfSaved(execution: string, saved: SavedExecution): ExecutionEnd | undefined {
+function endOfSaved(
+  context: FileContext,
+  execution: string,
+  saved: SavedExecution,
+): ExecutionEnd | undefined {
   switch (saved.kind) {
     case 'unknown':
       return undefined;
     case 'succeeded':
-      return { kind: 'succeeded', outputs: saved.record && taskOutputsOf(execution, saved.record) };
+      return {
+        kind: 'succeeded',
+        outputs: saved.record && taskOutputsOf(context, execution, saved.record),
+      };
     case 'timed_out':
       return timedOut(execution);
     case 'waiting':

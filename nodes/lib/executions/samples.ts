@@ -2,10 +2,12 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
   type DispatchRequest,
+  type RedisClient,
   sampleMessages,
   type SampleScope,
   type SampleSender,
   storeSamples,
+  type WithRedis,
   withRedis,
   withRedisIfFast,
 } from '../../../src/internal';
@@ -45,11 +47,18 @@ export async function keepSamples(
 ): Promise<string[]> {
   if (requests.length === 0 || !isTest(context) || !selectedRedisCredential(context)) return [];
   const source = { node: context.getNode().name, workflow: context.getWorkflow().name ?? '' };
-  const stored = await withRedisIfFast(
-    async (use) => await withRedis(await readRedisSettings(context), use),
-    async (redis) =>
-      storeSamples(redis, await readSampleScope(context), source, sampleMessages(requests, sender)),
-    WAIT_MS,
-  );
+  const withSettings: WithRedis = async (use) =>
+    await withRedis(await readRedisSettings(context), use);
+  const store = async (redis: RedisClient) =>
+    await storeSamples(
+      redis,
+      await readSampleScope(context),
+      source,
+      sampleMessages(requests, sender),
+    );
+  // Copying files takes time, and a task with files has to wait for Redis anyway.
+  const stored = requests.some(({ files }) => files)
+    ? await withSettings(store).catch(() => undefined)
+    : await withRedisIfFast(withSettings, store, WAIT_MS);
   return (stored ?? []).flatMap(({ exchange, routingKey }) => (exchange === '' ? routingKey : []));
 }

@@ -1,4 +1,4 @@
-import type { INodeExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
 
 import {
   checkDepth,
@@ -12,7 +12,15 @@ import {
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { readRecordedError } from './errors/recorded';
 import { nameOfRecord } from './origin';
-import type { ExecutionRecord } from '../n8nInternals/otherExecutions/executionRecord';
+import { detachFiles } from '../files/itemFiles';
+import { isCombinedMode } from '../files/jsonFiles';
+import { ownFilesOf } from '../files/ownFiles';
+import { returnsFiles } from '../forms/fileOptions';
+import { type FileContext, fileStoreOf } from '../n8nInternals/instance/fileStore';
+import {
+  type ExecutionRecord,
+  flowContextOf,
+} from '../n8nInternals/otherExecutions/executionRecord';
 import { type LastFailure, lastOutputs } from '../n8nInternals/runData/lastOutput';
 import { INVALID_RESULT, refusalsIn } from './refusedResults';
 import { keptOf } from './runError';
@@ -20,15 +28,35 @@ import { asTasks, markOf, withoutAnySwarm } from './taskRows';
 import { flowIn, setWarning } from '../n8nInternals/runData/nodeRuns';
 import { withCauses } from '../n8nInternals/runData/ownErrors';
 
+const FILES = 'agentSwarmFiles';
+
+interface FilePlan {
+  readonly returnsFiles: boolean;
+  readonly isCombined: boolean;
+}
+
+/** Stores how to treat the last node's files in the flow context, where it survives a Wait node. */
+export function requestFiles(context: IExecuteFunctions, trigger: INode): void {
+  const plan: FilePlan = {
+    returnsFiles: returnsFiles(context, trigger),
+    isCombined: isCombinedMode(context),
+  };
+  Object.assign(flowContextOf(context) ?? {}, { [FILES]: plan });
+}
+
 /**
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
  * JSON, and several items yield an array.
  *
  * @returns undefined unless the trigger `storesOutputAsResult`, or if the execution record cannot be read
  */
-export function taskOutputsOf(execution: string, record: ExecutionRecord): ExecutionEnd['outputs'] {
+export function taskOutputsOf(
+  context: FileContext,
+  execution: string,
+  record: ExecutionRecord,
+): ExecutionEnd['outputs'] {
   try {
-    return readOutputs(execution, record);
+    return readOutputs(context, execution, record);
   } catch {
     // Do not throw: the end of the execution must be reported even if its results cannot be read. They are marked as
     // omitted.
@@ -52,6 +80,7 @@ export function warnOfLastErrors(record: ExecutionRecord, outputs: ExecutionEnd[
 }
 
 function readOutputs(
+  context: FileContext,
   execution: string,
   record: ExecutionRecord,
 ): Map<string, TaskOutput | FailedOutput> | undefined {
@@ -88,14 +117,35 @@ function readOutputs(
       creator: shared ?? creatorOf(token),
       hasStatusUrl: token.client !== undefined,
     };
+    const { values, ...files } = splitFiles(context, record, items ?? []);
     const output = outputOf(
-      items,
+      items && values,
       own,
       marks.filter((mark) => mark !== marks[at]),
     );
-    outputs.set(token.key, output.kind === 'json' ? { ...output, ...access } : output);
+    outputs.set(token.key, output.kind === 'json' ? { ...output, ...files, ...access } : output);
   }
   return outputs;
+}
+
+/** Returns the JSON of a task's last items, and their files. */
+function splitFiles(
+  context: FileContext,
+  record: ExecutionRecord,
+  items: readonly INodeExecutionData[],
+) {
+  const { returnsFiles: isReturned, isCombined } = (flowIn(record)[FILES] ??
+    {}) as Partial<FilePlan>;
+  const detached = items.map((item) =>
+    detachFiles(context, item, isCombined ? ownFilesOf(record) : undefined),
+  );
+  const files = detached.flatMap((each, item) => each.files.map((file) => ({ ...file, item })));
+  const hasFiles = files.length > 0;
+  return {
+    values: (isReturned ? detached : items).map(({ json }) => json),
+    hasFiles,
+    ...(isReturned && hasFiles && { files: { store: fileStoreOf(context), files } }),
+  };
 }
 
 const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunError =>
@@ -103,21 +153,19 @@ const errorOf = ({ node, error }: LastFailure, record: ExecutionRecord): RunErro
 
 /** @param others the `swarm.delivery` of the execution's other tasks */
 function outputOf(
-  items: readonly INodeExecutionData[] | undefined,
+  values: readonly unknown[] | undefined,
   own: string,
   others: readonly (string | undefined)[],
 ) {
   const notPaired = { kind: 'omitted', reason: 'not_paired' } as const;
-  if (!items) return notPaired;
-  if (items.length === 0) return { kind: 'none' } as const;
+  if (!values) return notPaired;
+  if (values.length === 0) return { kind: 'none' } as const;
   try {
-    const values = items.map(({ json }) => json);
     const text = JSON.stringify(checkDepth('Result', values.length === 1 ? values[0] : values));
     // If the output contains another task's `swarm.delivery`, n8n has linked the output item to the wrong task. This
     // happens when a node reorders items without setting `pairedItem`, because n8n then links items by position.
     if (others.some((mark) => mark !== undefined && text.includes(mark))) return notPaired;
-    const hasFiles = items.some(({ binary = {} }) => Object.keys(binary).length > 0);
-    return { kind: 'json', json: withoutDelivery(text, own), hasFiles } as const;
+    return { kind: 'json', json: withoutDelivery(text, own) } as const;
   } catch {
     return { kind: 'omitted', reason: 'not_json' } as const;
   }

@@ -1,8 +1,9 @@
-import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+import type { IBinaryData, IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
   type DeliveryItem,
   fieldsIn,
+  type FileInfo,
   handleOf,
   isDeliveryToken,
   isHandle,
@@ -42,25 +43,40 @@ export function toNodeItems(
   tasks: readonly DeliveryItem[],
   shape: ItemShape,
 ): INodeExecutionData[] {
-  return tasks.map((item) => {
+  return tasks.map(({ agent_swarm_files: attached, ...item }) => {
+    const binary = attached && { binary: Object.fromEntries(attached.files.map(placeholderOf)) };
     // The original has a getter, which would be lost when n8n copies the item to evaluate an expression.
     const task = { ...item, swarm: { ...item.swarm } };
-    if (shape === 'task') return { json: task };
+    if (shape === 'task') return { json: task, ...binary };
     const { data, ...fields } = task;
     const row = data as IDataObject;
-    const hasFields = shape === 'item_and_fields' || needsFields(task);
-    return { json: hasFields ? { ...row, swarm: swarmOf(fields, row) } : row, [ON_ITEM]: fields };
+    const hasFields = shape === 'item_and_fields' || needsFields(task, attached !== undefined);
+    return {
+      json: hasFields ? { ...row, swarm: swarmOf(fields, row) } : row,
+      ...binary,
+      [ON_ITEM]: fields,
+    };
   });
 }
 
-/** Whether the row alone does not say what to work on. */
-export function needsFields({
-  task_id: id,
-  ref,
-  data,
-}: Partial<Record<'task_id' | 'ref' | 'data', unknown>>): boolean {
+/**
+ * Stands for a file until the trigger's `execute` has copied it into the execution. On an n8n worker with an older
+ * release, a node that reads the file fails and quotes this ID.
+ *
+ * @compat 1.3.0 data
+ */
+const placeholderOf = ({ field, mimeType, fileName }: FileInfo): [string, IBinaryData] => [
+  field,
+  { id: 'Agent Swarm 1.4, which this worker lacks:file', data: '', mimeType, fileName },
+];
+
+/** Whether the row and its files do not say what to work on. */
+export function needsFields(
+  { task_id: id, ref, data }: Partial<Record<'task_id' | 'ref' | 'data', unknown>>,
+  hasFiles = false,
+): boolean {
   const isJoin = typeof id === 'string' && readJoinKey(id) !== undefined;
-  return ref != null || Object.keys(fieldsIn(data)).length === 0 || isJoin;
+  return ref != null || (Object.keys(fieldsIn(data)).length === 0 && !hasFiles) || isJoin;
 }
 
 /** Returns a row's `swarm` key. A column of that name is kept as `original`. */

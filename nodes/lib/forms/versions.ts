@@ -174,8 +174,10 @@ export const NEW_DEFAULTS = {
     now: '={{ $json.claim ?? $json.swarm?.ref ?? $json.ref }}',
   },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+  includeFiles: { earlier: false, now: true },
   itemShape: { earlier: 'task', now: 'item' },
   parallelOutput: { earlier: 'reports', now: 'auto' },
+  returnFiles: { earlier: false, now: true },
   /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
   retryFrom: { earlier: 'failed_node', now: 'last_write' },
   runErrorWorkflow: { earlier: 'failed_execution', now: 'dead_letter' },

@@ -18,6 +18,7 @@ import { contextOfNode, signingSecretOf } from '../n8nInternals/runningExecution
 import { takeOwnNodes } from '../n8nInternals/runningExecution/workflowNodes';
 import { Attempt } from './attempt';
 import { type Cursor, takeCursor } from './cursor';
+import { fileAccessOf } from './keptFiles';
 import { outcomeOf } from './outcome';
 import { planNextTry, recordNodes } from './recordNodes';
 import { renameSteps, Review } from './review';
@@ -75,7 +76,16 @@ async function resume(
   const stored = await retryWhileUnavailable(read, { limitMs: JOURNAL_WAIT_MS });
   const content = stored && decryptJournal(stored, token, secret);
   if (!stored || !content) return;
-  const journal = new Journal({ ...content, withRedis, token, secret, stored, gap: stored.gap });
+  const keepsFiles = content.head.rule === 'last_write' ? fileAccessOf(context) : undefined;
+  const journal = new Journal({
+    ...content,
+    withRedis,
+    token,
+    secret,
+    stored,
+    gap: stored.gap,
+    keepsFiles,
+  });
   const attempt = new Attempt(journal, settings, token, withRedis, readmittable);
   if (stored.writer !== token.fence) {
     // A later attempt has the journal, so this one has timed out, or its workflow has ended it.

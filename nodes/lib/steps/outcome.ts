@@ -125,9 +125,10 @@ export function describeOutcome(
   { output, error, firstError }: Outcome,
   carried: Carried | undefined,
   delivery: string,
+  isOwnFile?: (id: string) => boolean,
 ): Pick<Step, 'result' | 'outputs' | 'files'> {
   const lists = itemListsIn(output) ?? [];
-  const files = filesIn(lists.flat());
+  const files = filesIn(lists.flat(), isOwnFile);
   const outputs = lists.flatMap((items, at) => (items.length > 0 ? at : []));
   return {
     result: encodeResult(

@@ -1,5 +1,7 @@
 import { fieldsIn, isFinishedWrite, isWrite, ROOT, type Step } from '../../../src/internal';
 import { kindOf } from '../executions/workflowGraph';
+import { isCombinedMode } from '../files/jsonFiles';
+import { ownFilesOf } from '../files/ownFiles';
 import { isSuspending } from '../n8nInternals/resuming/keptRuns';
 import { runsIn } from '../n8nInternals/runData/nodeRuns';
 import { runNotesOf } from '../n8nInternals/runningExecution/runNotes';
@@ -115,7 +117,12 @@ export function recordOutcome(
   const stored =
     kindOf(node) === 'splitInBatches' ? { ...outcome, output: emptied(output) } : outcome;
   journal.put(step, () => ({
-    ...describeOutcome(stored, carried, attempt.settings.swarm.delivery),
+    ...describeOutcome(
+      stored,
+      carried,
+      attempt.settings.swarm.delivery,
+      isCombinedMode(context) ? ownFilesOf(record) : undefined,
+    ),
     definition: workflow.definitionOf(node.name),
   }));
   // n8n frees the items of a sub-workflow when it ends, so the journal must not hold on to them.

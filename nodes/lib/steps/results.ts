@@ -9,6 +9,7 @@ import {
   sha256,
 } from '../../../src/internal';
 import { DIAGNOSIS } from '../executions/runError';
+import { fileIdsIn, withoutFileIds } from '../files/jsonFiles';
 import { nodeError } from '../forms/errors';
 import type { Carried } from './carried';
 
@@ -71,7 +72,7 @@ export function digestOf(value: unknown, swarm: Swarm): string {
     );
     text = masked.replaceAll(swarm.delivery, '');
   }
-  return sha256(text).slice(0, 20);
+  return sha256(withoutFileIds(text)).slice(0, 20);
 }
 
 /** Returns an item's data. A file that is fetched again gets another ID. */
@@ -94,9 +95,16 @@ export function itemListsIn(output: unknown): INodeExecutionData[][] | undefined
     : undefined;
 }
 
-export const filesIn = (items: readonly INodeExecutionData[]): string[] => [
+/** @param isOwn in combined binary mode, whether an ID in an item's JSON is that of a file */
+export const filesIn = (
+  items: readonly INodeExecutionData[],
+  isOwn?: (id: string) => boolean,
+): string[] => [
   ...new Set(
-    items.flatMap((item) => Object.values(item?.binary ?? {}).flatMap(({ id }) => id ?? [])),
+    items.flatMap((item) => [
+      ...Object.values(item?.binary ?? {}).flatMap(({ id }) => id ?? []),
+      ...(isOwn ? fileIdsIn(item?.json).filter(isOwn) : []),
+    ]),
   ),
 ];
 

@@ -24,6 +24,7 @@ import { graphOf } from '../n8nInternals/runData/nodeRuns';
 import { signingSecretOf } from '../n8nInternals/runningExecution/lifecycle';
 import { Attempt, type AttemptSettings } from './attempt';
 import { type Past, readPast } from './earlierSteps';
+import { fileAccessOf, restoreFiles } from './keptFiles';
 import { type Plan, planAttempt, startOver } from './planAttempt';
 import { recordNodes } from './recordNodes';
 import { Scope } from './scope';
@@ -41,6 +42,8 @@ export interface AttemptOptions {
   /** Whether the task has had an attempt before. */
   readonly isRetry: boolean;
   readonly taskTimeoutMs: number;
+  /** The IDs that the task's files have in this execution. */
+  readonly inputFiles: readonly string[];
 }
 
 /**
@@ -77,6 +80,8 @@ async function startLaterAttempt(
   const rivalMs = past && rule === 'last_write' ? timeOfRival(past, options.taskTimeoutMs) : 0;
   if (rivalMs > 0) throw await openAttempt(context, options, { rule }).giveWay(context, rivalMs);
 
+  if (past?.content)
+    await restoreFiles(context, options.withRedis, past.content, options.inputFiles);
   const workflow = new StepWorkflow(graphOf(context), { ...settings, isRepeatable: false });
   const plan = past
     ? await planAttempt(context, past, rule, workflow)
@@ -120,7 +125,7 @@ interface Opening {
 
 function openAttempt(
   context: IExecuteFunctions,
-  { token, withRedis, settings, storesSteps }: AttemptOptions,
+  { token, withRedis, settings, storesSteps, inputFiles }: AttemptOptions,
   { rule, isContinued, past, plan }: Opening,
 ): Attempt {
   const secret = signingSecretOf(context);
@@ -131,11 +136,13 @@ function openAttempt(
     withRedis,
     token,
     secret: secret ?? '',
-    head: { rule, isContinued, content, execution: context.getExecutionId() },
+    head: { rule, isContinued, content, execution: context.getExecutionId(), inputFiles },
     gap: storesSteps && secret ? inherited : 'not_stored',
     stored: past?.stored,
     steps: plan?.steps,
     admitted: past?.content?.admitted,
+    files: past?.content?.files,
+    keepsFiles: rule === 'last_write' ? fileAccessOf(context) : undefined,
   });
   const attempt = new Attempt(journal, settings, token, withRedis, journal.admitted);
   attempt.orphans.push(...(plan?.orphans ?? []));

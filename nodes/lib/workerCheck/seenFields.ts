@@ -1,4 +1,7 @@
+import type { INodeExecutionData } from 'n8n-workflow';
+
 import { fieldsIn } from '../../../src/internal';
+import { FILES_FIELD } from '../files/jsonFiles';
 
 /** The keys whose own fields tell the shapes of items apart. */
 const WRAPPERS = ['data', 'result', 'swarm'];
@@ -41,3 +44,7 @@ export class SeenFields {
 }
 
 const keyOf = (path: readonly string[]): string => path.map((name) => `\0${name}`).join('');
+
+/** Returns the JSON that a worker may see of an item, which has its files too in n8n's combined binary mode. */
+export const fieldsOfItem = ({ json, binary }: INodeExecutionData): object =>
+  binary ? { ...json, [FILES_FIELD]: {} } : json;

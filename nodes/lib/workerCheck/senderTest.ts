@@ -12,6 +12,7 @@ import {
   type WorkerMistake,
 } from '../../../src/internal';
 import { needsFields } from '../executions/taskRows';
+import { FILES_FIELD } from '../files/jsonFiles';
 import { nodeError } from '../forms/errors';
 import { hintOnce } from '../forms/hints';
 import { readItemShape } from '../forms/itemShape';
@@ -28,7 +29,7 @@ import { changedNodes, loadWorker, type Worker } from './worker';
 
 /* A test in the editor sends real tasks to the published worker, so the worker is checked first, with those tasks. */
 
-type Request = Pick<DispatchRequest, 'to' | 'ref' | 'data'>;
+type Request = Pick<DispatchRequest, 'to' | 'ref' | 'data' | 'files'>;
 
 export interface TestedWorkers {
   /** The warnings to show above the sender's output. */
@@ -119,11 +120,14 @@ async function readPublished(
 /** Returns the fields that the trigger would output for these requests. */
 function fieldsFor({ trigger }: Worker, requests: readonly Request[]): SeenFields {
   const shape = readItemShape(trigger);
-  const items = requests.map(({ ref, data }) => {
+  const items = requests.map(({ ref, data, files }) => {
     const fields = { task_id: 'any', intent: 'any', ref };
-    if (shape === 'task') return { ...fields, data };
-    const hasFields = shape === 'item_and_fields' || needsFields({ ref, data });
-    return { ...fieldsIn(data), ...(hasFields && { swarm: fields }) };
+    // The worker may use n8n's combined binary mode.
+    const attached = files && { [FILES_FIELD]: {} };
+    if (shape === 'task') return { ...fields, data, ...attached };
+    const hasFields =
+      shape === 'item_and_fields' || needsFields({ ref, data }, files !== undefined);
+    return { ...fieldsIn(data), ...(hasFields && { swarm: fields }), ...attached };
   });
   // A conversation and a schema's defaults add fields.
   const addsFields = ['conversations', 'dataValidation'].some((group) =>

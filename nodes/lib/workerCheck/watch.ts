@@ -5,7 +5,7 @@ import { watchPublications } from '../n8nInternals/instance/publication';
 import { readWorkflow } from '../n8nInternals/otherExecutions/subExecutions';
 import { graphOf, type WorkflowGraph } from '../n8nInternals/runData/nodeRuns';
 import { checkWorker } from './checkWorker';
-import { SeenFields } from './seenFields';
+import { fieldsOfItem, SeenFields } from './seenFields';
 import { loadWorker, type Worker } from './worker';
 
 /** How often sub-workflows are read again. Publishing one does not publish its caller. */
@@ -37,7 +37,7 @@ export class WorkerWatch {
 
   /** Learns which fields the tasks have. */
   readonly observe = (items: readonly INodeExecutionData[]): void => {
-    for (const { json } of items) this.seen.add(json);
+    for (const item of items) this.seen.add(fieldsOfItem(item));
   };
 
   /** @throws if n8n's database is unavailable */

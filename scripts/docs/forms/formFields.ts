@@ -24,13 +24,17 @@ export const isToolOnly = ({ displayOptions }: INodeProperties): boolean =>
 export const choicesOf = ({ type, options }: INodeProperties): INodePropertyOptions[] =>
   type === 'options' || type === 'multiOptions' ? (options as INodePropertyOptions[]) : [];
 
-/** The input fields of a form as a tree. Of several variants with the same name, the first represents the field. */
+/**
+ * The input fields of a form as a tree. Of several variants with the same name, the first represents the field, unless
+ * it exists only in a tool.
+ */
 export function formFields(properties: readonly INodeProperties[], parent?: Parent): FormField[] {
   const inputs = properties.filter(({ type }) => type !== 'notice' && type !== 'hidden');
   return inputs.flatMap((property) => {
     const { name, displayName, isNodeSetting } = property;
     const [first, ...variants] = inputs.filter((other) => other.name === name);
-    if (property !== first) return [];
+    const isSeparate = first !== undefined && isToolOnly(first) && !isToolOnly(property);
+    if (property !== first && !isSeparate) return [];
     const location = parent?.path ?? (isNodeSetting ? 'Settings' : undefined);
     const field = {
       property,

@@ -33,3 +33,11 @@ export const percent = (share: number): string => `${+(share * 100).toFixed(2)}%
 
 /** Appends a full stop to text such as an error message, unless it already ends with sentence punctuation. */
 export const sentence = (text: string): string => (/[.!?…]$/.test(text) ? text : `${text}.`);
+
+const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+
+/** Formats a size, such as "512 B" or "1.5 GiB". */
+export function byteSize(bytes: number): string {
+  const level = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1024 ** level).toFixed(2))} ${BYTE_UNITS[level] ?? ''}`;
+}

@@ -2,6 +2,8 @@ import type { ExecutionEnd, RunEnd } from './outcome';
 import type { Hop } from './taskBody';
 import type { UnmeteredChange } from './usage';
 import type { Json } from '../core/json';
+import type { FileStore } from './files';
+import type { TaskFiles } from './task';
 
 /**
  * A message's AMQP metadata, as shown to the workflow. Retries keep the exchange and routing key of the first delivery.
@@ -30,6 +32,8 @@ export interface DeliveryItem {
   readonly deadline: string | null;
   readonly data: Json;
   readonly payload?: Json;
+  /** The host turns this field into the item's files. */
+  readonly agent_swarm_files?: TaskFiles;
   readonly swarm: {
     /** An opaque token that identifies this delivery to operations such as Task: Complete and Task: Fail. */
     readonly delivery: string;
@@ -124,6 +128,8 @@ export interface RunHost {
   readonly reportsOutputs?: boolean;
   /** Whether each execution begins with `followExecution`, and so skips a task that was canceled while it was queued. */
   readonly reportsStarts?: boolean;
+  /** Where the host keeps files. The trigger deletes those whose payload has expired. */
+  readonly fileStore?: FileStore;
   /**
    * Starts one execution for one or more deliveries. The promise normally resolves when the execution ends, but may
    * never settle. Must not throw synchronously.

@@ -62,7 +62,7 @@ export const HEADER = {
   sender: 'x-swarm-sender',
   originExchange: 'x-swarm-origin-exchange',
   originKey: 'x-swarm-origin-key',
-  /** A space-separated list of the stored payloads that the body may reference in `ref` and `data_claim`. */
+  /** A space-separated list of the stored payloads that the body may reference in `ref`, `data_claim` and `agent_swarm_files`. */
   claims: 'x-swarm-claims',
   /**
    * A JSON list of the stored payloads and fan-out groups that the task may access. The task may also access anything

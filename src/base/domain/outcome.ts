@@ -173,7 +173,7 @@ const outcomeSchema = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('dead_letter'),
     reason: z
-      .enum(['budget_exceeded', 'result_not_stored', 'cannot_continue'])
+      .enum(['budget_exceeded', 'result_not_stored', 'cannot_continue', 'payload_not_found'])
       .optional()
       .catch(undefined),
     message: z.string(),

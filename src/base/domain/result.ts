@@ -11,6 +11,7 @@
 import { z } from 'zod/v4';
 
 import type { Json } from '../core/json';
+import type { FileSource, FileStore } from './files';
 
 /**
  * Results up to this size are stored even when Redis is low on memory, because they are no larger than the task record
@@ -38,13 +39,14 @@ const OMISSIONS = {
   not_reported:
     'n8n did not report the output of the last node. After a Wait node, save successful executions or end the workflow with Task: Complete.',
   binary_data:
-    'The result has only the JSON of the last node, without its files. Store them with Payload: Store, and return the claims.',
+    'The result has only the JSON of the last node, without its files. To get them, turn on Options > Return Files in the trigger, or Options > Include Files in Task: Complete.',
+  files_missing: 'The files of the result have expired or were deleted. Run the task again.',
   expired: 'The result was stored as a payload, which has expired or was deleted.',
 } as const;
 
 export type OmissionReason = keyof typeof OMISSIONS;
 
-/** Explains why a result is missing. With the reason `binary_data`, only the result's files are missing. */
+/** Explains why a result is missing. With the reasons `binary_data` and `files_missing`, only its files are missing. */
 export interface Omission {
   /** An `OmissionReason`, or an unknown reason written by a later release. */
   readonly reason: string;
@@ -60,6 +62,8 @@ export function omission(reason: string): Omission {
 export interface ResultReport {
   readonly result?: Json | undefined;
   readonly result_omitted?: Omission | undefined;
+  /** The payload with the result's files. `result_omitted` then says how to get them. */
+  readonly files_claim?: string | undefined;
   /**
    * An allow list for the stored payloads that the result references. Readers may load only the listed payloads.
    * Without a list, every referenced payload is allowed.
@@ -83,6 +87,12 @@ const stubSchema = z.object({
    */
   claim: z.string().optional(),
   until: z.number().optional(),
+  /**
+   * The payload with the result's files, which `until` also applies to, or why they could not be stored. Either comes
+   * with `omitted: binary_data`, which is all that releases before 1.4.0 read.
+   */
+  files: z.string().optional(),
+  filesError: z.string().optional(),
   /** The result itself, if it is small enough to store inline. */
   value: z.custom<Json>().optional(),
   omitted: z.string().optional(),
@@ -109,7 +119,17 @@ export function stubOf({ result, claims }: StoredResult): ResultStub | undefined
   // A stub could be forged, because earlier releases store a workflow's output unescaped. A forged stub could point to
   // someone else's payload, so accept only the payloads listed in `claims`.
   // @compat 1.1.0 data
-  return stub?.claim === undefined || claims?.includes(stub.claim) ? stub : undefined;
+  return claimsOfStub(stub).every((claim) => claims?.includes(claim)) ? stub : undefined;
+}
+
+/** Returns the payloads that belong to a result, and expire with it. */
+export const claimsOfStub = ({ claim, files }: ResultStub = {}): string[] =>
+  [claim, files].filter((one) => one !== undefined);
+
+/** The files of a result, and where to store them. */
+export interface ReturnedFiles {
+  readonly store: FileStore;
+  readonly files: readonly FileSource[];
 }
 
 /** What the last node of a successful execution returned for one task. */
@@ -122,6 +142,8 @@ export type TaskOutput =
       readonly kind: 'json';
       readonly json: string;
       readonly hasFiles: boolean;
+      /** Set if the trigger returns the files. */
+      readonly files?: ReturnedFiles | undefined;
       /** The stored payloads that the task's sender has allowed the task to read. */
       readonly given: readonly string[];
       /** The key under which the payloads created by this attempt are listed: see `rememberCreated`. */

@@ -4,6 +4,7 @@ import type { Delivery } from './message';
 import type { RunError, TaskOutcome } from './outcome';
 import type { Json } from '../core/json';
 import type { TaskBody } from './taskBody';
+import type { FileInfo } from './files';
 
 /** One unit of work, read from a delivery. */
 export interface Task {
@@ -235,6 +236,13 @@ export interface Loaded {
   readonly claims: readonly { readonly claim: string; readonly leftMs: number }[];
   /** References to further stored payloads, found inside the task's own payloads. The task may read these too. */
   readonly opens?: readonly string[];
+  readonly files?: TaskFiles | undefined;
+}
+
+/** The files of a task, and the payloads that hold them. */
+export interface TaskFiles {
+  readonly claims: readonly string[];
+  readonly files: readonly FileInfo[];
 }
 
 export type LoadPayloadResult = Loaded | ({ readonly kind: 'not_loaded' } & DeadLetterCause);
@@ -363,6 +371,8 @@ export interface LiveToken {
    * @compat 1.1.0 data
    */
   readonly tenant?: TaskTenant | undefined;
+  /** The references to the payloads that hold the task's files. */
+  readonly files?: readonly string[] | undefined;
 }
 
 /** A task's tenant, which its child tasks and its join task inherit. */

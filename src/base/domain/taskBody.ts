@@ -17,6 +17,25 @@ export const MAX_KEY = 512;
 
 const count = z.number().int().nonnegative();
 
+/** What a message says about its task's files. Their names and contents are in the payloads. */
+const filesSchema = z.object({
+  claims: z.array(z.string().max(255)),
+  count,
+  bytes: count,
+  /** See `digestOfFiles`. */
+  sha256: z.string().max(64),
+  /** Only on the wire: see `NEEDS_FILES`. */
+  data_claim: z.string().min(1).max(255).nullish(),
+});
+
+/**
+ * The `data_claim` of every message with files. A release that knows no files cannot load it, and so dead-letters the
+ * task instead of running it without them. The real `data_claim` travels inside `agent_swarm_files`.
+ *
+ * @compat 1.3.0 data
+ */
+export const NEEDS_FILES = 'claim:files-need-agent-swarm-1.4-or-later';
+
 const fields = z.looseObject({
   task_id: z.string().min(1).max(512),
   intent: z.string().min(1).max(255),
@@ -41,6 +60,7 @@ const fields = z.looseObject({
    */
   data_claim: z.string().min(1).max(255).nullish(),
   idempotency_key: z.string().min(1).max(MAX_KEY).nullish(),
+  agent_swarm_files: filesSchema.optional(),
 });
 
 /**
@@ -66,8 +86,25 @@ export function readTaskBody(json: unknown): z.ZodSafeParseResult<TaskBody> {
     : taskBodySchema.safeParse(normalize(json), { error: describeIssue });
 }
 
+/** Returns a task's message body as JSON. */
+export function writeTaskBody(reference: TaskBody): string {
+  const { agent_swarm_files: files, data_claim } = reference;
+  if (!files) return JSON.stringify(reference);
+  const marked = { data_claim: NEEDS_FILES, agent_swarm_files: { ...files, data_claim } };
+  return JSON.stringify({ ...reference, ...marked });
+}
+
+/** Undoes the marking that `writeTaskBody` gives a task with files. */
+export function withOwnDataClaim(body: TaskBody): TaskBody {
+  if (!body.agent_swarm_files || body.data_claim !== NEEDS_FILES) return body;
+  const { data_claim, ...files } = body.agent_swarm_files;
+  return { ...body, data_claim, agent_swarm_files: files };
+}
+
 /** The task fields that users may set. */
-export const TASK_FIELDS = Object.keys(fields.shape).filter((name) => name !== 'data_claim');
+export const TASK_FIELDS = Object.keys(fields.shape).filter(
+  (name) => name !== 'data_claim' && name !== 'agent_swarm_files',
+);
 
 const NAMES = ['task_id', 'intent', 'ref', 'tenant', 'group_id', 'idempotency_key'];
 
@@ -122,16 +159,20 @@ function toIsoTime(time: Json | undefined): Json | undefined {
 export const isTooEarly = (time: string): boolean => Date.parse(time) < Date.UTC(2000);
 
 /** Two tasks are the same work when these fields are equal; `task_id`, deadline and estimate do not matter. */
-export type Identity = Pick<TaskBody, 'intent' | 'ref' | 'tenant' | 'group_id' | 'data'>;
+export type Identity = Pick<
+  TaskBody,
+  'intent' | 'ref' | 'tenant' | 'group_id' | 'data' | 'agent_swarm_files'
+>;
 
 /**
- * Returns the hex SHA-256 of the canonical JSON (RFC 8785) of intent, ref, tenant, group_id and data. Null fields are
+ * Returns the hex SHA-256 of the canonical JSON (RFC 8785) of intent, ref, tenant, group_id, data and the files' digest. Null fields are
  * omitted, so `"ref": null` and a missing `ref` give the same hash. Compute it before large data is replaced by a
  * payload reference: references are random, so duplicates would get different fingerprints.
  */
 export function fingerprint(identity: Identity): string {
   const { intent, ref, tenant, group_id, data } = identity;
   const texts = {
+    files: identity.agent_swarm_files?.sha256,
     group_id: group_id ?? undefined,
     intent,
     ref: ref ?? undefined,

@@ -50,3 +50,7 @@ export function claimsIn(headers: Readonly<Record<string, unknown>>): string[] {
   const claims = headers[HEADER.claims];
   return typeof claims === 'string' ? claims.split(' ').filter(looksLikeClaim) : [];
 }
+
+/** Returns the references to the payloads that hold a task's files, including malformed ones. */
+export const fileClaimsOf = ({ agent_swarm_files: files }: TaskBody): readonly string[] =>
+  files?.claims ?? [];

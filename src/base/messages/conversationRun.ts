@@ -10,7 +10,7 @@ import {
 import { HEADER, WIRE_VERSION } from '../domain/names';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
-import { readHops, type TaskBody } from '../domain/taskBody';
+import { readHops, type TaskBody, writeTaskBody } from '../domain/taskBody';
 import { claimsIn } from './claims';
 import { callbacksIn, foreignHeaders, originOf } from './decode';
 import { propertiesOf, type Unrouted } from './encode';
@@ -24,6 +24,8 @@ import {
   ORIGINAL,
   withPayloadMark,
 } from './runData';
+import { sum } from '../core/format';
+import { sha256 } from '../core/sha256';
 
 /* Combines the debounced messages of a conversation into a single task, called a run. */
 
@@ -191,7 +193,15 @@ export function runMessage(
   const priorities = messages.flatMap(({ properties }) => properties.priority ?? []);
   return {
     messageId: key,
-    body: Buffer.from(JSON.stringify({ ...reference, task_id: taskId, deadline, data })),
+    body: Buffer.from(
+      writeTaskBody({
+        ...reference,
+        task_id: taskId,
+        deadline,
+        data,
+        agent_swarm_files: filesOf(messages),
+      }),
+    ),
     properties: {
       ...last.properties,
       contentType: 'application/json',
@@ -212,6 +222,18 @@ export function runMessage(
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
       ...(round > 0 && { [HEADER.round]: [round] }),
     },
+  };
+}
+
+/** Combines the files of the messages, in sending order. */
+function filesOf(messages: readonly StoredMessage[]): TaskBody['agent_swarm_files'] {
+  const all = messages.flatMap(({ reference }) => reference.agent_swarm_files ?? []);
+  if (all.length === 0) return undefined;
+  return {
+    claims: all.flatMap(({ claims }) => claims),
+    count: sum(all.map(({ count }) => count)),
+    bytes: sum(all.map(({ bytes }) => bytes)),
+    sha256: sha256(all.map((files) => files.sha256).join()),
   };
 }
 
@@ -264,7 +286,7 @@ function runData(messages: readonly StoredMessage[]): JsonObject {
  * forwarded with Hand Off is flattened, so that repeated forwarding does not nest batches.
  */
 function entriesOf({ reference, sentAt, isRun }: StoredMessage): readonly MessageEntry[] {
-  const { estimate: _estimate, ...message } = reference as JsonObject;
+  const { estimate: _estimate, agent_swarm_files: _files, ...message } = reference as JsonObject;
   if (!isRun) return [{ ...message, sent_at: new Date(sentAt).toISOString() }];
   const entries = entriesIn(reference.data);
   const last = entries.at(-1) as MessageEntry;

@@ -17,6 +17,7 @@ import {
   readTaskBody,
   type TaskBody,
   withCleanNames,
+  withOwnDataClaim,
 } from '../domain/taskBody';
 import { firstProblem } from '../core/validation';
 import { isObject, type JsonObject } from '../core/json';
@@ -140,7 +141,7 @@ function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
 
 function check(json: unknown): ReadBody {
   const result = readTaskBody(json);
-  if (result.success) return { kind: 'read', reference: result.data };
+  if (result.success) return { kind: 'read', reference: withOwnDataClaim(result.data) };
   const { field, problem } = firstProblem(result.error);
   const isTask = isObject(json) && 'task_id' in json && 'intent' in json;
   return unreadable('invalid_message', `${field} ${problem}${isTask ? '' : `; ${HINT}`}`);
@@ -262,7 +263,7 @@ function expiryOf({ properties }: Delivery, now: number): number | undefined {
 
 /** Builds the trigger's output item. Custom message fields pass through, but cannot override the package's own. */
 export function itemOf(
-  { reference, payload }: Loaded,
+  { reference, payload, files }: Loaded,
   swarm: Omit<DeliveryItem['swarm'], 'message'>,
   delivery: Delivery,
 ): DeliveryItem {
@@ -270,6 +271,7 @@ export function itemOf(
     estimate: _estimate,
     idempotency_key: _key,
     data_claim: _claim,
+    agent_swarm_files: _summary,
     group_id: group,
     ...rest
   } = reference;
@@ -286,6 +288,7 @@ export function itemOf(
     deadline: reference.deadline ?? null,
     data: reference.data ?? {},
     ...(payload !== undefined && { payload }),
+    ...(files && { agent_swarm_files: files }),
     // Use `Object.assign` rather than a spread, which would evaluate the lazy `swarm.delivery` getter.
     swarm: Object.assign(swarm, {
       message: messageInfo(delivery),

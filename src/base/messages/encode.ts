@@ -14,7 +14,7 @@ import { HEADER, isOwnHeader, travels, WIRE_VERSION } from '../domain/names';
 import type { MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
 import type { DeadLetterRecord, RetryMessage, Task } from '../domain/task';
-import { claimsIn, claimsNamed } from './claims';
+import { claimsIn, claimsNamed, fileClaimsOf } from './claims';
 import { claimsWithin, ENDED, grantsHeader, withGrants } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
@@ -93,7 +93,11 @@ export function taskMessage(request: NewTask, details: MessageParts): Outgoing {
   const { reference, delayMs, exchange, routingKey, priority, traceparent } = request;
   const { messageId = randomUUID(), now = currentTime(), child, parent, round = 0, hops } = details;
   const { callbacks = [], client } = details;
-  const claims = claimsNamed({ ref: reference.ref, data_claim: details.claim });
+  // The claim of the data comes last, where senders look for it.
+  const claims = [
+    ...fileClaimsOf(reference),
+    ...claimsNamed({ ref: reference.ref, data_claim: details.claim }),
+  ];
   return {
     exchange,
     routingKey,

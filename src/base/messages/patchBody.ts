@@ -8,7 +8,8 @@ import { isForeign } from './decode';
 import type { Delivery } from '../domain/message';
 import { firstProblem } from '../core/validation';
 import { isObject, type Json, type JsonObject } from '../core/json';
-import { readTaskBody } from '../domain/taskBody';
+import { fieldsIn } from '../core/fields';
+import { NEEDS_FILES, readTaskBody } from '../domain/taskBody';
 
 /**
  * Applies a JSON Merge Patch (RFC 7396) to the body of a dead letter. A body that is not a JSON object is replaced.
@@ -60,7 +61,8 @@ export function hasDeadline(
 
 function mergeInto(json: Json | undefined, edit: JsonObject): Json {
   const before = isObject(json) ? json : {};
-  const claim = before.data_claim;
+  const hasFiles = before.data_claim === NEEDS_FILES;
+  const { data_claim: claim } = hasFiles ? fieldsIn(before.agent_swarm_files) : before;
   if (claim != null && 'data' in edit && !('data_claim' in edit)) {
     throw new ValidationError(
       'Edit',

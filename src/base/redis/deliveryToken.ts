@@ -10,7 +10,7 @@ import { signerOf } from './signingKeys';
 const FINGERPRINT_DIGITS = 16;
 
 /** What a token says about its task, apart from the lease. */
-type TokenDetails = Pick<LiveToken, 'round' | 'rights' | 'isLast' | 'client' | 'tenant'>;
+type TokenDetails = Pick<LiveToken, 'round' | 'rights' | 'isLast' | 'client' | 'tenant' | 'files'>;
 
 export function tokenOf(
   queueId: string,
@@ -26,7 +26,7 @@ export function tokenOf(
 export function writeToken(token: LiveToken): string {
   const { queueId, key, fence, fingerprint, since, round, rights, isLast, client, tenant } = token;
   const work = [queueId, key, fence, fingerprint, since, round || undefined, rights];
-  const optional = [isLast, client, tenant && [tenant.name, Number(tenant.isFixed)]];
+  const optional = [isLast, client, tenant && [tenant.name, Number(tenant.isFixed)], token.files];
   while (optional.length > 0 && !optional.at(-1)) optional.pop();
   return encodeToken([WIRE_VERSION, ...work, ...optional]);
 }
@@ -90,7 +90,7 @@ export function readToken(text: unknown): DeliveryToken {
   const decoded = decodeToken(token);
   const fields: unknown[] = Array.isArray(decoded) ? decoded : [];
   const [version, queueId, key, fence, fingerprint, since, round, rights, ...optional] = fields;
-  const [isLast, client, tenant] = optional;
+  const [isLast, client, tenant, files] = optional;
   if (
     version === WIRE_VERSION &&
     typeof queueId === 'string' &&
@@ -112,6 +112,7 @@ export function readToken(text: unknown): DeliveryToken {
       ...(Array.isArray(tenant) && {
         tenant: { name: String(tenant[0]), isFixed: tenant[1] === 1 },
       }),
+      ...(Array.isArray(files) && { files: files as string[] }),
     };
   }
   throw new ValidationError(

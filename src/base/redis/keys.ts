@@ -432,6 +432,11 @@ export class Keys {
 
   /** Hash: a stored payload. */
   readonly claim = (id: string) => `${this.base}:{${id}}:claim`;
+  /** Hash: a `FolderEntry` for each folder in a file store, by the ID of its payload. See `fileSweep.ts`. */
+  readonly fileFolders = () => `${this.base}:{files}:folders`;
+  /** Sorted set: the folders of one installation, scored by their next check (Unix time in ms). */
+  readonly fileChecks = (installation: string) =>
+    `${this.base}:{files}:checks:${short(installation)}`;
   /** Set: the tasks, groups and payloads that an AI agent has created through its tools. */
   readonly created = (creator: string) => `${this.base}:{${short(creator)}}:created`;
   /** String: the samples of one owner for one queue or exchange, as JSON. See `samples.ts`. */

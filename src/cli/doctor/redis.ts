@@ -12,6 +12,8 @@ import { type RedisClient, withClient } from '../../base/redis/client';
 import { sampleKeys } from '../../base/redis/sampleKeys';
 import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../engine/queues/queues';
 import { type Finding, Findings } from './findings';
+import { readFileTotals } from '../../engine/payloads/fileSweep';
+import { byteSize, counted, figure } from '../../base/core/format';
 
 /**
  * Checks Redis or Valkey for settings that break a guarantee, and for executions whose end is unknown.
@@ -141,6 +143,26 @@ async function checkTasks(
   if (count === 0) return;
   const text = `A task uses ${Math.round(bytes / count)} bytes (average of ${count}).`;
   found.add('ok', 'redis_task_bytes', text, { source: 'Redis: MEMORY USAGE' });
+}
+
+/** Reports how much of n8n's file store the files of tasks and results take up, if any. */
+export async function fileFindings(redis: RedisClient): Promise<Finding[]> {
+  const found = new Findings("Redis: the list of folders in n8n's file store");
+  const { payloads, bytes, unchecked } = await readFileTotals(redis);
+  if (payloads === 0) return found.all;
+  const text = `Files use ${byteSize(bytes)} of n8n's file store, in ${counted(payloads, 'payload')}.`;
+  if (unchecked === 0) found.add('ok', 'stored_files', text);
+  else {
+    found.add(
+      'warning',
+      'stored_files',
+      `${text} No process has checked for over an hour whether ${figure(unchecked)} can be deleted.`,
+      {
+        hint: 'Publish a workflow with Agent Swarm Trigger in the n8n installation that has stored them, and check that it can delete from its file store.',
+      },
+    );
+  }
+  return found.all;
 }
 
 /** Maximum number of dead letters to inspect per queue. */

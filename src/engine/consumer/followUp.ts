@@ -85,6 +85,7 @@ export function resumesJob(options: FollowUpOptions): Job | undefined {
     queueId: installationId(instance),
     leaseMs: settings.leaseMs,
     checkSuspended: stoppedExecutionCheck(redis, host),
+    fileStore: host.fileStore,
     deliver: executionResumer({
       host,
       failed: (execution, error) => emit('not_resumed', { execution, error }),

@@ -3,8 +3,13 @@ import type { z } from 'zod/v4';
 import { chunksOf } from '../../base/core/chunks';
 import { readSettings } from '../../base/core/validation';
 import type { Delivery } from '../../base/domain/message';
-import { HEADER } from '../../base/domain/names';
+import { HEADER, MAX_BODY_BYTES } from '../../base/domain/names';
+import { messageSchema } from '../../base/domain/settings';
+import { NEEDS_FILES } from '../../base/domain/taskBody';
+import { decode } from '../../base/messages/decode';
 import { abandonReplay } from '../groups/reopen';
+import { releaseFiles } from '../payloads/filePayloads';
+import { ownFileClaims } from '../payloads/taskPayloads';
 import { ExecutionStops, type StopState, type WithStop } from '../tasks/cancel/stopRequests';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import { decideOnJournal } from '../tasks/steps/storage';
@@ -48,6 +53,11 @@ interface Selected {
   readonly executions: DeadExecutions | undefined;
   ack(): void;
 }
+
+const ANY_SIZE = {
+  tenantFrom: 'message',
+  message: { ...messageSchema.parse({}), maxBytes: MAX_BODY_BYTES },
+} as const;
 
 /** For how many dead letters stops are requested concurrently. */
 const CHUNK = 100;
@@ -96,6 +106,8 @@ export async function discardMessages(
       if (selected.length === 0) return;
       beforeRemoval?.();
       stop = await releaseTasks(queue, selected, stops);
+      // A discard needs no Redis. Files that are not released expire.
+      await releaseTaskFiles(queue, selected).catch(() => undefined);
       for (const { ack } of selected) ack();
       progress.discarded = selected.length;
     },
@@ -142,6 +154,19 @@ async function releaseTasks(
   };
   for (const chunk of chunksOf(selected, CHUNK)) await Promise.all(chunk.map(request));
   return state;
+}
+
+async function releaseTaskFiles(
+  { withRedis }: DeadLetterQueue,
+  selected: readonly Selected[],
+): Promise<void> {
+  if (!withRedis) return;
+  for (const { delivery } of selected.filter((one) => one.delivery.body.includes(NEEDS_FILES))) {
+    const decoded = decode(await trusted(withRedis, delivery), ANY_SIZE);
+    if (decoded.kind !== 'decoded') continue;
+    const { task } = decoded;
+    await withRedis((redis) => releaseFiles(redis, ownFileClaims(task), task.key));
+  }
 }
 
 /** An interrupted replay may have reopened a child. Without its dead letter, nothing else would end it. */

@@ -18,8 +18,8 @@ import { describeGap, REPLAY_STARTS } from '../../base/failures/startingPoint';
 import { replayMessage } from '../../base/messages/encode';
 import type { Delivery, Publisher } from '../../base/domain/message';
 import type { Json } from '../../base/core/json';
-import { claimsIn } from '../../base/messages/claims';
 import { extendPayloads } from '../payloads/payloads';
+import { usableClaims } from '../payloads/taskPayloads';
 import { Window } from '../../base/rabbitmq/bulkPublishing';
 import type { WithRedis } from '../../base/redis/client';
 import { type Signer, signerOf } from '../../base/redis/signingKeys';
@@ -280,7 +280,7 @@ class Replay {
       };
       const message = replayMessage(delivery, details, currentTime());
       const wasSuperseded = await this.isSuperseded(delivery, summary);
-      const claims = claimsIn(message.headers);
+      const claims = usableClaims(message.headers);
       await this.queue.withRedis((redis) => extendPayloads(redis, claims, PAYLOAD_MS));
       await this.chooseStart(summary, to);
       await this.stopExecutions(summary);

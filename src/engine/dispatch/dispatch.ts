@@ -222,7 +222,9 @@ class Dispatch {
       const sending = this.send(task).then(async (result) => {
         results[index] = result.ok ? result : { ok: false, error: await explain(result.error) };
       });
-      if (mayBeOvertaken(task)) slowSends.set(task.key, sending);
+      // Copying files takes seconds, in which the next messages of a conversation would overtake this one.
+      if (task.request.files) await sending;
+      else if (mayBeOvertaken(task)) slowSends.set(task.key, sending);
       window.add(task.body.length, sending);
     }
     await window.waitUntilEmpty();
@@ -262,6 +264,7 @@ class Dispatch {
     const { request, origin, withRedis } = this.work;
     try {
       const prepared = prepare(readRequest(request(index)), this.settings, withRedis !== undefined);
+      if (prepared.request.files && !withRedis) throw noRedis('Include Files', 'is on');
       const round = (await this.work.round?.(index)) ?? 0;
       checkRound(round, this.settings.maxRounds);
       const asker = (await origin?.(index)) ?? this.ownOrigin;
@@ -341,7 +344,7 @@ class Dispatch {
   }
 
   private async send(task: PreparedTask): Promise<DispatchResult> {
-    const { exchange, routingKey, reference, delayMs } = task.request;
+    const { exchange, routingKey, reference, delayMs, files } = task.request;
     const { publisher } = this.work;
     try {
       await this.broker.use(async () => {
@@ -353,7 +356,10 @@ class Dispatch {
       });
       const { callbacks } = task;
       const needsSignature =
-        task.offload || claimsNamed(reference).length > 0 || callbacks.length > 0;
+        task.offload ||
+        files !== undefined ||
+        claimsNamed(reference).length > 0 ||
+        callbacks.length > 0;
       // Wait for the signing keys only if they have not been loaded yet, because any `await` lets later tasks overtake
       // this task.
       if (needsSignature && this.signer instanceof Error) await this.signerRead;

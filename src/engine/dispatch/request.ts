@@ -4,6 +4,7 @@ import { z } from 'zod/v4';
 import { isStackOverflow, tooDeep } from '../../base/core/depth';
 import { messageOf, ValidationError } from '../../base/core/errors';
 import { sha256 } from '../../base/core/sha256';
+import type { Attachments } from '../../base/domain/files';
 import { MAX_TEXT, TRACEPARENT } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../../base/domain/settings';
@@ -61,6 +62,7 @@ const requestSchema = z.object({
     })
     .optional(),
   data: plainObject.optional(),
+  files: z.custom<Attachments>().optional(),
   deduplicateBy: z.enum(DEDUPLICATE_BY, 'is not a valid choice').default('content'),
   customKey: text(512).optional(),
   /** Only used with an exchange, and defaults to `intent`. May be empty, as is usual for a fanout exchange. */
@@ -96,7 +98,7 @@ export const isValidRef = (value: unknown): boolean =>
 /** A validated request. */
 export interface ReadRequest extends Pick<
   z.output<typeof requestSchema>,
-  'deduplicateBy' | 'customKey' | 'priority' | 'traceparent'
+  'deduplicateBy' | 'customKey' | 'priority' | 'traceparent' | 'files'
 > {
   /** Empty when the task is sent directly to a queue. `routingKey` is then the queue's name. */
   readonly exchange: string;
@@ -114,7 +116,7 @@ export function readRequest(given: DispatchRequest): ReadRequest {
   });
   if (!result.success) throw invalidField(result.error);
   const request = result.data;
-  const { to, intent, deduplicateBy, customKey, priority, traceparent } = request;
+  const { to, intent, deduplicateBy, customKey, priority, traceparent, files } = request;
   return {
     exchange: to.kind === 'exchange' ? to.exchange : '',
     routingKey: to.kind === 'queue' ? to.queue : (request.routingKey ?? cleanText(intent)),
@@ -127,7 +129,17 @@ export function readRequest(given: DispatchRequest): ReadRequest {
       deadline: request.deadline,
       estimate: request.estimate,
       data: request.data,
+      // The claim is added when the files are stored.
+      ...(files && {
+        agent_swarm_files: {
+          claims: [],
+          count: files.files.length,
+          bytes: files.bytes,
+          sha256: files.sha256,
+        },
+      }),
     },
+    files,
     delayMs: readDelay(request),
     headers: readHeaders(request.headers),
     deduplicateBy,
@@ -340,7 +352,7 @@ export type Origin =
  * - Another task: the hash includes that task's identity, so a retry of that task produces the same key.
  * - A schedule or a user: the hash includes the execution, so a daily schedule gets a new key each day.
  *
- * A task without `ref` or `data` has too little content to identify it. If an external event dispatched such a task,
+ * A task without `ref`, `data` or files has too little content to identify it. If an external event dispatched such a task,
  * the key is the task ID. In the other two cases, `callSite` is added to the hash.
  *
  * @param callSite for example, item 3 of a particular node
@@ -373,8 +385,8 @@ export function idempotencyKey(
   }
 }
 
-function hasContent({ ref, data }: Identity): boolean {
-  return ref != null || (data != null && Object.keys(data).length > 0);
+function hasContent({ ref, data, agent_swarm_files: files }: Identity): boolean {
+  return ref != null || files !== undefined || (data != null && Object.keys(data).length > 0);
 }
 
 /** Default limit on the length of a chain in which each task dispatches the next. A longer chain is probably a loop. */

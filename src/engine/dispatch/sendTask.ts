@@ -7,8 +7,13 @@ import { checkData, type DataSchema } from '../../base/jsonSchema/dataSchema';
 import { type MessageParts, taskMessage } from '../../base/messages/encode';
 import type { Outgoing, Publisher } from '../../base/domain/message';
 import type { JsonObject } from '../../base/core/json';
-import { type TaskBody, withCleanNames } from '../../base/domain/taskBody';
-import { claimsIn } from '../../base/messages/claims';
+import {
+  type TaskBody,
+  withCleanNames,
+  withOwnDataClaim,
+  writeTaskBody,
+} from '../../base/domain/taskBody';
+import { claimsIn, fileClaimsOf } from '../../base/messages/claims';
 import { nextOrder } from '../../base/messages/sendOrder';
 import {
   deletePayload,
@@ -23,6 +28,7 @@ import type { Signer } from '../../base/redis/signingKeys';
 import { type RegisteredQueue, registeredQueues } from '../queues/queues';
 import { passedOn, type PassOn, grantsHeader } from '../../base/messages/grants';
 import { fingerprintRequest, type ReadRequest } from './request';
+import { withStoredFiles } from './sendFiles';
 
 /** A validated and encoded request that has not been stored or sent yet. */
 export interface Prepared {
@@ -75,7 +81,7 @@ export function encodeBody(
   offloadAboveBytes: number,
   hasRedis: boolean,
 ): Pick<Prepared, 'body' | 'offload'> {
-  const body = Buffer.from(JSON.stringify(reference));
+  const body = Buffer.from(writeTaskBody(reference));
   const { length } = body;
   const canOffload = hasRedis && reference.data != null;
   if (length <= (canOffload ? offloadAboveBytes : MAX_REFERENCE_BYTES)) {
@@ -99,7 +105,7 @@ export function encodeBody(
 }
 
 export function encodeWithoutData(reference: TaskBody, claim: string): Buffer {
-  return Buffer.from(JSON.stringify({ ...reference, data: undefined, data_claim: claim }));
+  return Buffer.from(writeTaskBody({ ...reference, data: undefined, data_claim: claim }));
 }
 
 /**
@@ -191,7 +197,7 @@ type OwnDetails = Omit<MessageParts, 'body' | 'fingerprint' | 'claim' | 'rights'
   Partial<Pick<MessageParts, 'fingerprint'>>;
 
 /**
- * Sends a task: stores large data, signs the message and publishes it. The stored data is deleted again if the message
+ * Sends a task: stores its files and large data, signs the message and publishes it. Both are deleted again if the message
  * definitely reached no queue.
  *
  * @param signer undefined without Redis. The message is then unsigned, so it cannot reference a stored payload.
@@ -205,12 +211,17 @@ export async function sendTask(
 ): Promise<{ readonly messageId: string; readonly claim: string | undefined }> {
   const { settings, publisher, withRedis } = context;
   const { exchange, delayMs } = prepared.request;
-  const message = await buildMessage(prepared, details, context);
-  const claims = claimsIn(message.headers);
-  // Find the payload to delete if sending fails. If this task's data was stored in Redis, it is the last entry of
-  // `claims`. Any other entry comes from the task's `ref` and must be kept, because other tasks may share it.
-  const claim = prepared.offload ? claims.at(-1) : undefined;
+  const [task = prepared] = prepared.request.files
+    ? ((await withRedis?.((redis) => withStoredFiles(redis, [prepared], settings))) ?? [])
+    : [];
+  // Any other payload comes from the task's `ref` and must be kept, because other tasks may share it.
+  const own = [...fileClaimsOf(task.request.reference)];
+  let message: Outgoing | undefined;
   try {
+    message = await buildMessage(task, details, context);
+    const claims = claimsIn(message.headers);
+    const claim = task.offload ? claims.at(-1) : undefined;
+    if (claim !== undefined) own.push(claim);
     if (delayMs > 0 && claims.length > 0) {
       const ttlMs = delayMs + settings.payload.ttlMs;
       await withRedis?.((redis) => extendPayloads(redis, claims, ttlMs));
@@ -218,9 +229,10 @@ export async function sendTask(
     await publishSigned(message, publisher, signer);
     return { messageId: message.messageId, claim };
   } catch (error) {
-    if (claim !== undefined && isInNoQueue(error, exchange)) {
-      // Ignore errors: the payload expires with its TTL anyway.
-      await withRedis?.((redis) => deletePayload(redis, claim)).catch(() => undefined);
+    if (!message || isInNoQueue(error, exchange)) {
+      // Ignore errors: the payloads expire with their TTL anyway.
+      for (const claim of own)
+        await withRedis?.((redis) => deletePayload(redis, claim)).catch(() => undefined);
     }
     throw error;
   }
@@ -244,7 +256,9 @@ export async function buildMessage(
   const { request, fingerprint, body, offload } = prepared;
   // Number the message before the first `await`, after which later tasks can overtake it.
   const order = nextOrder();
-  const grants = grantsHeader(await passedOn(body, passOn));
+  // The payload of the task's own files is granted by the claims header.
+  const content = request.files ? { ...request.reference, agent_swarm_files: undefined } : body;
+  const grants = grantsHeader(await passedOn(content, passOn));
   const stored = offload && (await withRedis?.((redis) => offloadData(prepared, settings, redis)));
   const message = taskMessage(request, {
     fingerprint,
@@ -284,7 +298,7 @@ function withoutStoredData(message: Outgoing): Outgoing | undefined {
   // data copied to Redis. The last payload reference in the headers points to that copy.
   if (message.body.length <= MAX_REFERENCE_BYTES) return undefined;
   const claim = claimsIn(message.headers).at(-1);
-  const reference = JSON.parse(message.body.toString()) as TaskBody;
+  const reference = withOwnDataClaim(JSON.parse(message.body.toString()) as TaskBody);
   if (claim === undefined || reference.data == null) return undefined;
   return { ...message, body: encodeWithoutData(reference, claim) };
 }

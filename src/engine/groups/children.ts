@@ -20,6 +20,10 @@ import {
   KnownExchanges,
   Window,
 } from '../../base/rabbitmq/bulkPublishing';
+import type { TaskBody } from '../../base/domain/taskBody';
+import { fileClaimsOf } from '../../base/messages/claims';
+import { releaseFiles } from '../payloads/filePayloads';
+import { deletePayload } from '../payloads/payloads';
 import { missingQueueExplainer } from '../queues/startFailures';
 import { Batcher } from '../../base/redis/batcher';
 import { type RedisClient, withClient } from '../../base/redis/client';
@@ -110,6 +114,8 @@ export async function register(
     readonly about?: GroupDescription;
     /** Whether to keep the children's data for a retry of the parent task: see `sentData.ts`. */
     readonly keepsData?: boolean | undefined;
+    /** Stores the children's files. It is not called for a group that exists already. */
+    withFiles?(children: readonly Child[]): Promise<readonly Child[]>;
     message(child: Child, nonce: string): Promise<Outgoing>;
   },
 ): Promise<Outgoing[] | undefined> {
@@ -153,10 +159,11 @@ export async function register(
   if (state !== 'opening') throw groupOfAnother(group, state);
   if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
   const keepsData = work.keepsData && (await hasRoomForData(redis, children));
+  const ready = (await work.withFiles?.(children)) ?? children;
   const messages: Outgoing[] = [];
   for (let from = 0; from < children.length; from += CHUNK) {
     const added = await Promise.all(
-      children.slice(from, from + CHUNK).map(async (child) => {
+      ready.slice(from, from + CHUNK).map(async (child) => {
         const sent = await message(child, nonce);
         messages[child.index] = sent;
         return {
@@ -171,10 +178,10 @@ export async function register(
       }),
     );
     const reply = await addChildrenScript.run(redis, keys, { writer, children: added });
-    if (reply === 'lost') return await lostGroup(redis, group);
+    if (reply === 'lost') return await lostGroup(redis, group, ready);
   }
   const sealed = await sealGroupScript.run(redis, keys, { writer });
-  return sealed === 'lost' ? await lostGroup(redis, group) : messages;
+  return sealed === 'lost' ? await lostGroup(redis, group, ready) : messages;
 }
 
 function registered(
@@ -196,7 +203,13 @@ function registered(
  * @returns undefined if the group was closed because its parent task was canceled, which is not an error
  * @throws RejectedError if a concurrent fan-out has taken over the group
  */
-async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
+async function lostGroup(
+  redis: RedisClient,
+  group: string,
+  unsent: readonly Child[],
+): Promise<undefined> {
+  const claims = new Set(unsent.flatMap(({ request }) => fileClaimsOf(request.reference)));
+  await Promise.all([...claims].map((claim) => deletePayload(redis, claim)));
   const { isAbandoned } = await readGroupRecord(redis, group, 'isAbandoned');
   if (isAbandoned) return undefined;
   throw registeredByAnother(group);
@@ -280,6 +293,8 @@ export async function publishChildren(
       const end = { end: 'unpublished', reason: error.code, message: why } as const;
       const child = parseMembership(message.headers[HEADER.child]);
       if (child) await progress.count(child, end);
+      const files = fileClaimsOf(JSON.parse(message.body.toString()) as TaskBody);
+      await releaseFiles(redis, files, message.headers[HEADER.idempotencyKey] as string);
       result.failed += 1;
     }
   };

@@ -15,6 +15,7 @@ import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../../base/d
 import type { TaskTenant } from '../../base/domain/task';
 import { readSettings } from '../../base/core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
+import { withStoredFiles } from '../dispatch/sendFiles';
 import { buildMessage, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../../base/messages/encode';
 import type { JsonObject } from '../../base/core/json';
@@ -216,6 +217,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       join,
       children,
       keepsData: continuation?.keepsData,
+      withFiles: (all) => withStoredFiles(redis, all, dispatchSettings),
       message(child, nonce) {
         const { index } = child;
         // The key includes the index, so that children with identical content are not deduplicated.

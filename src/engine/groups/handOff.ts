@@ -69,7 +69,8 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
   const settings = readSettings(dispatchSchema, {});
   const read = readRequest({ ...request, deduplicateBy: 'task_id' });
   const data = read.reference.data && withoutPayloads(read.reference.data);
-  const reference = { ...work.unknown, ...read.reference, data };
+  // Only the request may name files, because the claims of a message's files are signed.
+  const reference = { ...work.unknown, agent_swarm_files: undefined, ...read.reference, data };
   const prepared = prepare({ ...read, reference }, settings);
   const note = here.note && truncate(here.note, MAX_NOTE);
   const hops = [...work.hops, { ...here, note, at: new Date().toISOString() }];

@@ -1,14 +1,17 @@
 import { type Job, type JobContext, Jobs } from '../../base/core/jobs';
 import { getOrInsert } from '../../base/core/maps';
+import type { FileStore } from '../../base/domain/files';
 import { GROUP_TTL_MS } from '../../base/domain/groups';
 import type { RedisClient } from '../../base/redis/client';
 import { DueSet, type DueSetOptions } from '../../base/redis/dueSet';
+import { fileSweepJob } from '../payloads/fileSweep';
 import { closedGroupsJob, type ClosedGroupsOptions } from './joins';
 import { recordResumer, RESUMER_HEARTBEAT_MS } from './resumeHealth';
 
 interface InstallationOptions extends ClosedGroupsOptions {
   /** Checks whether a suspended execution has been stopped. Called for each due member of `Keys.suspended`. */
   readonly checkSuspended: DueSetOptions['handle'];
+  readonly fileStore?: FileStore | undefined;
 }
 
 /**
@@ -21,14 +24,14 @@ const SUSPENDED_LEASE_MS = 15_000;
 type Trigger = Pick<InstallationOptions, 'deliver' | 'checkSuspended'> & Pick<JobContext, 'report'>;
 
 interface Shared {
-  readonly jobs: Jobs<'closedGroups' | 'suspended' | 'heartbeat'>;
+  readonly jobs: Jobs<'closedGroups' | 'suspended' | 'heartbeat' | 'files'>;
   readonly triggers: Set<Trigger>;
 }
 
 const shared = new WeakMap<RedisClient, Map<string, Shared>>();
 
 /**
- * Returns a trigger's share in resuming an installation's waiting executions. The triggers of this process that use the
+ * Returns a trigger's share in resuming an installation's waiting executions and deleting its expired files. The triggers of this process that use the
  * same Redis share one set of jobs, because hundreds of them could otherwise wake each time a group closes. The shared
  * jobs call the handlers of the oldest trigger, and stop with the last trigger.
  */
@@ -51,7 +54,10 @@ export function installationJob(options: InstallationOptions): Job {
   };
 }
 
-function startShared({ redis, queueId, leaseMs }: ClosedGroupsOptions, first: Trigger): Shared {
+function startShared(
+  { redis, queueId, leaseMs, fileStore }: InstallationOptions,
+  first: Trigger,
+): Shared {
   const triggers = new Set<Trigger>();
   const oldest = () => [...triggers][0] ?? first;
   const jobs: Shared['jobs'] = new Jobs({ onError: (error) => oldest().report(error) });
@@ -79,6 +85,7 @@ function startShared({ redis, queueId, leaseMs }: ClosedGroupsOptions, first: Tr
       isQuiet: true,
       run: () => recordResumer(redis, queueId),
     },
+    files: fileStore && fileSweepJob(redis, fileStore),
   });
   return { jobs, triggers };
 }

@@ -116,7 +116,7 @@ export async function writePayload(
   return { claim, bytes, contentType, expiresAt: currentTime() + ttlMs };
 }
 
-/** Throws a ValidationError if a payload is too large. Lets callers reject a file before reading it. */
+/** Throws a ValidationError if a payload is too large. */
 export function checkPayloadSize(bytes: number): void {
   if (bytes <= MAX_PAYLOAD_BYTES) return;
   throw new ValidationError(
@@ -227,7 +227,8 @@ function parse(content: Buffer, claim: string, isFile: boolean): Payload | undef
 
 const MIB = 1024 * 1024;
 
-async function reservePayloadMemory(redis: RedisClient, bytes: number): Promise<void> {
+/** @throws UnavailableError `blocked` when Redis has too little free memory */
+export async function reservePayloadMemory(redis: RedisClient, bytes: number): Promise<void> {
   const memory = await reserveMemory(redis, bytes);
   if (memory.kind === 'reserved') return;
   const [usedMib, limitMib] = [memory.used, memory.limit].map((each) => (each / MIB).toFixed(1));

@@ -1,20 +1,30 @@
 import { checkData } from '../../base/jsonSchema/dataSchema';
 import { ClosedError, RejectedError, ValidationError } from '../../base/core/errors';
-import type { Delivery } from '../../base/domain/message';
+import type { Delivery, Headers } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { type ConsumerSettings, maxLife } from '../../base/domain/settings';
 import type { Json } from '../../base/core/json';
 import type { TaskBody } from '../../base/domain/taskBody';
-import type { Loaded, LoadPayloadResult, Task } from '../../base/domain/task';
-import { claimsIn, claimsNamed } from '../../base/messages/claims';
+import type { Loaded, LoadPayloadResult, Task, TaskState } from '../../base/domain/task';
+import { infoOf, withDistinctFields } from '../../base/domain/files';
+import { claimsIn, claimsNamed, fileClaimsOf } from '../../base/messages/claims';
+import { grantsOf } from '../../base/messages/grants';
 import { completedData, markedClaims } from '../../base/messages/runData';
+import {
+  type FilePayload,
+  FILES_GONE,
+  readFilePayload,
+  releaseFiles,
+  takeFiles,
+} from './filePayloads';
 import { extendPayloads, loadPayload, type Payload } from './payloads';
 import type { RedisClient, WaitForRedis } from '../../base/redis/client';
 
 /**
  * Loads a task's payloads from Redis, and then validates the task's data. A task can have these payloads:
  * - the payload that its `ref` points to
+ * - its files, of which only the names are loaded here
  * - its own data, if that was too large for the message
  * - in a conversation, the payloads of the individual chat messages
  */
@@ -26,7 +36,8 @@ export async function loadClaims(
   const { reference } = task;
   const allowed = claimsIn(task.delivery.headers);
   const named = [...new Set(claimsNamed(reference))];
-  const forbidden = named.find((claim) => !allowed.includes(claim));
+  const fileClaims = fileClaimsOf(reference);
+  const forbidden = [...named, ...fileClaims].find((claim) => !allowed.includes(claim));
   // A signed message header lists the payloads that this task may load. Reject any other payload, so that a sender
   // cannot read other senders' payloads.
   if (forbidden !== undefined) {
@@ -47,11 +58,28 @@ export async function loadClaims(
       `nothing is stored under ${missing}: the payload expired, was deleted, or was lost by Redis`,
     );
   }
-  return withPayloads(
+  const loaded = withPayloads(
     task,
     found.filter((one) => one !== undefined),
     settings,
   );
+  if (loaded.kind === 'not_loaded' || !reference.agent_swarm_files) return loaded;
+  return withFiles(
+    loaded,
+    await Promise.all(fileClaims.map((claim) => readFilePayload(redis, claim))),
+  );
+}
+
+function withFiles(loaded: Loaded, found: readonly (FilePayload | undefined)[]): LoadPayloadResult {
+  const payloads = found.filter((payload) => payload !== undefined);
+  if (payloads.length === 0 || payloads.length < found.length)
+    return notFound(`the task cannot run without its files. ${FILES_GONE} Send it again.`);
+  const files = withDistinctFields(payloads.flatMap((payload) => payload.files.map(infoOf)));
+  return {
+    ...loaded,
+    claims: [...loaded.claims, ...payloads.map(({ claim, leftMs }) => ({ claim, leftMs }))],
+    files: { claims: payloads.map(({ claim }) => claim), files },
+  };
 }
 
 const isRun = ({ delivery }: Task): boolean => HEADER.conversation in delivery.headers;
@@ -115,7 +143,7 @@ interface Found {
 async function find(redis: RedisClient, claim: string): Promise<Found | undefined> {
   try {
     const loaded = await loadPayload(redis, claim);
-    if (!loaded) return undefined;
+    if (!loaded) return await findLargeFile(redis, claim);
     const { payload, leftMs } = loaded;
     return { claim, leftMs, value: toJson(payload), opens: payload.claims ?? [] };
   } catch (error) {
@@ -124,6 +152,19 @@ async function find(redis: RedisClient, claim: string): Promise<Found | undefine
     if (error instanceof RejectedError && error.code === 'conflict') return undefined;
     throw error;
   }
+}
+
+/** Describes a file that Payload: Store has put into the file store. It is too large for an item's JSON. */
+async function findLargeFile(redis: RedisClient, claim: string): Promise<Found | undefined> {
+  const { files: [file] = [], leftMs = 0 } = (await readFilePayload(redis, claim)) ?? {};
+  if (!file) return undefined;
+  const { mimeType, fileName, bytes } = file;
+  const value = {
+    content_type: mimeType,
+    ...(fileName !== undefined && { file_name: fileName }),
+    bytes,
+  };
+  return { claim, leftMs, value, opens: [] };
 }
 
 /** Converts a payload to JSON for an n8n item. Text becomes a string, and other files an object with Base64 content. */
@@ -138,13 +179,26 @@ function toJson(payload: Payload): Json {
   };
 }
 
+/** Returns the payloads that a task may load, including those that its data only mentions. */
+export const usableClaims = (headers: Headers): string[] => [
+  ...new Set(grantsOf(headers) ?? claimsIn(headers)),
+];
+
+/** Reads the signed header too, or any sender could release another task's files. */
+export function ownFileClaims({ reference, delivery }: Task): readonly string[] {
+  const claims = fileClaimsOf(reference);
+  return claims.length > 0
+    ? claims.filter((claim) => claimsIn(delivery.headers).includes(claim))
+    : claims;
+}
+
 /** How long a TTL extension waits for Redis. Giving up is acceptable, because the payload keeps its current TTL. */
 const EXTEND_WAIT_MS = 5000;
 
 /**
  * Loads the payloads of tasks, and keeps them from expiring while they may be needed. A payload's TTL is extended to
  * cover all attempts of its task plus the deduplication window. If the task is dead-lettered, the TTL covers the dead
- * letter's retention time. A TTL is never shortened.
+ * letter's retention time. Only the TTL of the task's files is ever shortened, when the task no longer needs them.
  */
 export class TaskPayloads {
   private readonly spanMs: number;
@@ -166,7 +220,9 @@ export class TaskPayloads {
   async load(task: Task, signal: AbortSignal): Promise<LoadPayloadResult> {
     const { reference } = task;
     const { settings } = this;
-    if (claimsNamed(reference).length === 0 && claimsOfMessages(task).length === 0) {
+    const hasPayloads =
+      reference.agent_swarm_files ?? claimsNamed(reference)[0] ?? claimsOfMessages(task)[0];
+    if (hasPayloads === undefined) {
       if (signal.aborted) throw new ClosedError('closed');
       const dataSchema = isRun(task) ? undefined : settings.dataSchema;
       return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
@@ -186,12 +242,35 @@ export class TaskPayloads {
 
   /** Extends the TTL of a task's payloads to cover a retry or requeue delay, so that they survive repeated waits. */
   async extendForRetry({ headers }: Delivery, delayMs: number): Promise<void> {
-    await this.extend(claimsIn(headers), delayMs + this.spanMs);
+    await this.extend(usableClaims(headers), delayMs + this.spanMs);
   }
 
   async deadLettered({ headers }: Delivery): Promise<void> {
     const { deadLetterPayloadMs } = this.settings;
-    if (deadLetterPayloadMs > 0) await this.extend(claimsIn(headers), deadLetterPayloadMs);
+    if (deadLetterPayloadMs > 0) await this.extend(usableClaims(headers), deadLetterPayloadMs);
+  }
+
+  /** Notes that the message's files are in use. Returns whether this message had not been accepted before. */
+  async takeFiles(task: Task, hasLease: boolean, signal?: AbortSignal): Promise<boolean> {
+    const claims = ownFileClaims(task);
+    const take = () => takeFiles(this.redis, claims, task.key, hasLease);
+    return claims.length > 0 && (await this.waitForRedis(take, signal));
+  }
+
+  /** Call this before the ack, so that a crash cannot leave the files behind. */
+  async releaseFiles(task: Task, unlessTaken = false): Promise<void> {
+    const claims = ownFileClaims(task);
+    if (claims.length > 0)
+      await this.waitForRedis(() => releaseFiles(this.redis, claims, task.key, { unlessTaken }));
+  }
+
+  /**
+   * Releases the files of a duplicate, unless they are those of its unfinished task. A repeated event brings its own
+   * payloads, but a repeated message shares them.
+   */
+  async releaseDuplicate(task: Task, state: TaskState): Promise<void> {
+    // A conversation's task also counts as done if a newer task has taken over its messages and their files.
+    if (!isRun(task)) await this.releaseFiles(task, state !== 'done' && state !== 'canceled');
   }
 
   /** Extends payload TTLs on a best-effort basis: a failure is logged, and the task continues. */

@@ -15,7 +15,7 @@ import { TEST_TOKEN } from '../../base/redis/deliveryToken';
 import { conversationOf, isStandalone } from '../../base/messages/conversation';
 import { runMessage, toStoredMessage } from '../../base/messages/conversationRun';
 import { decode, itemOf } from '../../base/messages/decode';
-import type { TaskBody } from '../../base/domain/taskBody';
+import { type TaskBody, withOwnDataClaim } from '../../base/domain/taskBody';
 import { maxFairQueues } from '../consumer/session/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 import { batchKeyOf } from '../consumer/delivery/runs';
@@ -170,7 +170,7 @@ function runOf(
   return {
     ...task,
     delivery: { ...delivery, body, headers, properties },
-    reference: JSON.parse(body.toString()) as TaskBody,
+    reference: withOwnDataClaim(JSON.parse(body.toString()) as TaskBody),
   };
 }
 

@@ -1,6 +1,6 @@
 import { ValidationError } from '../../base/core/errors';
 import { sha256 } from '../../base/core/sha256';
-import { currentTime, DAY_MS } from '../../base/core/time';
+import { currentTime, DAY_MS, HOUR_MS } from '../../base/core/time';
 import { readSettings } from '../../base/core/validation';
 import { isBlank, textIn } from '../../base/core/values/text';
 import type { Outgoing } from '../../base/domain/message';
@@ -9,14 +9,18 @@ import {
   dispatchSchema,
   type TopologySettings,
 } from '../../base/domain/settings';
+import type { TaskBody } from '../../base/domain/taskBody';
+import { fileClaimsOf } from '../../base/messages/claims';
 import { taskMessage } from '../../base/messages/encode';
 import { isRouted } from '../../base/rabbitmq/routing';
 import type { RedisClient } from '../../base/redis/client';
 import { reserveMemory } from '../../base/redis/memory';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
-import { prepare } from '../dispatch/sendTask';
+import { withFileClaim } from '../dispatch/sendFiles';
+import { prepare, type Prepared } from '../dispatch/sendTask';
 import { packMessage, readChild, unpackMessage } from '../groups/children';
 import { DRY_GROUP } from '../groups/fanOut';
+import { releaseFiles, storeFiles } from '../payloads/filePayloads';
 import { MAX_PAYLOAD_BYTES } from '../payloads/payloads';
 
 /*
@@ -29,6 +33,8 @@ import { MAX_PAYLOAD_BYTES } from '../payloads/payloads';
 export const SAMPLED_REQUESTS = 100;
 /** Maximum number of samples per queue or routing key. */
 const MAX_SAMPLES = 10;
+/** The first sample always has its files. Further samples are kept while all their files fit into this size. */
+const MAX_FILE_BYTES = 32 * 1024 * 1024;
 const TTL_MS = DAY_MS;
 
 export interface SampleScope {
@@ -56,11 +62,14 @@ export interface SampleSender {
   readonly tenant?: string | undefined;
 }
 
+/** A sample whose files have not been stored yet. */
+type NewSample = Outgoing & { readonly withFiles?: Prepared | undefined };
+
 /** Builds the messages for the first requests. Skips invalid requests, which the sender reports itself. */
 export function sampleMessages(
   requests: readonly DispatchRequest[],
   { sends = 'children', dispatch = {}, tenant }: SampleSender,
-): Outgoing[] {
+): NewSample[] {
   const settings = readSettings(dispatchSchema, dispatch);
   const counts = new Map<string, number>();
   return requests.slice(0, SAMPLED_REQUESTS).flatMap((given, index) => {
@@ -75,15 +84,16 @@ export function sampleMessages(
           ? readChild(index, request, DRY_GROUP, settings)
           : prepare(readRequest(request), settings);
       counts.set(route, count + 1);
-      const { body, fingerprint } = task;
-      const key = task.request.reference.task_id;
-      return [taskMessage(task.request, { body, fingerprint, key, rights: {} })];
+      return [{ ...messageOf(task), ...(task.request.files && { withFiles: task }) }];
     } catch (error) {
       if (error instanceof ValidationError) return [];
       throw error;
     }
   });
 }
+
+const messageOf = ({ request, body, fingerprint }: Prepared): Outgoing =>
+  taskMessage(request, { body, fingerprint, key: request.reference.task_id, rights: {} });
 
 type Destination = Pick<Outgoing, 'exchange' | 'routingKey'>;
 
@@ -102,14 +112,13 @@ export async function storeSamples(
   redis: RedisClient,
   scope: SampleScope,
   source: Samples['source'],
-  all: readonly Outgoing[],
+  all: readonly NewSample[],
 ): Promise<Outgoing[]> {
   const keys = all.map((message) => keyOf(redis, scope, message));
   const stored = [...new Set(keys)].map(async (key) => {
-    let bytes = 0;
-    const kept = all.filter(
-      ({ body }, index) => keys[index] === key && (bytes += body.length) <= MAX_PAYLOAD_BYTES,
-    );
+    const kept: Outgoing[] = [];
+    for (const sample of firstFitting(all.filter((_sample, index) => keys[index] === key)))
+      kept.push(await withSampleFiles(redis, sample));
     const messages = kept.map(packMessage);
     const text = JSON.stringify({
       source,
@@ -117,10 +126,34 @@ export async function storeSamples(
       messages,
     } satisfies StoredSamples);
     if ((await reserveMemory(redis, Buffer.byteLength(text))).kind === 'full') return [];
-    await redis.ask((client) => client.set(key, text, 'PX', TTL_MS));
+    const replaced = await redis.ask((client) => client.set(key, text, 'PX', TTL_MS, 'GET'));
+    const { messages: earlier = [] } = JSON.parse(replaced ?? '{}') as Partial<StoredSamples>;
+    const claims = earlier.flatMap((one) =>
+      fileClaimsOf(JSON.parse(unpackMessage(one).body.toString()) as TaskBody),
+    );
+    await releaseFiles(redis, claims, key);
     return kept;
   });
   return (await Promise.all(stored)).flat();
+}
+
+function firstFitting(samples: readonly NewSample[]): NewSample[] {
+  let [bytes, fileBytes] = [0, 0];
+  return samples.filter(({ body, withFiles }, index) => {
+    bytes += body.length;
+    fileBytes += withFiles?.request.files?.bytes ?? 0;
+    return bytes <= MAX_PAYLOAD_BYTES && (index === 0 || fileBytes <= MAX_FILE_BYTES);
+  });
+}
+
+async function withSampleFiles(
+  redis: RedisClient,
+  { withFiles: task, ...message }: NewSample,
+): Promise<Outgoing> {
+  if (!task?.request.files) return message;
+  const { store, files } = task.request.files;
+  const claim = await storeFiles(redis, store, files, { ttlMs: TTL_MS + HOUR_MS, users: 1 });
+  return messageOf(withFileClaim(task, claim));
 }
 
 /** Returns the latest samples that would reach a trigger's queue, directly or through the bindings of its exchange. */

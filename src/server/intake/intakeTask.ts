@@ -85,6 +85,10 @@ export function readTask(given: Json, options: TaskOptions): PreparedTask {
       'Shorten it to 400 characters. Without an idempotency key, the task_id is the key.';
     throw new ValidationError('idempotency_key', 'is too long', hint);
   }
+  if (reference.agent_swarm_files) {
+    const hint = 'Send the location of the file in your own storage as ref.';
+    throw new ValidationError('agent_swarm_files', "references files in n8n's store", hint);
+  }
   if (claimsNamed(reference).length > 0) {
     const hint = 'Send the data itself, up to 1 MiB, or a ref to your own storage.';
     throw new ValidationError('ref', 'references a payload in Redis', hint);

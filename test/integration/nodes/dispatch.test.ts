@@ -39,42 +39,6 @@ describe('Dispatch', () => {
   const bodies = async (queue: string, count: number): Promise<Body[]> =>
     (await world.plain.take(queue, count)).map(({ body }) => body as Body);
 
-  it.each<[string, IDataObject, string]>([
-    ['dispatch', {}, 'Ref'],
-    ['fanOut', {}, 'Ref'],
-    ['handOff', {}, 'Data'],
-    ['complete', { result: '={{ $json.data }}' }, 'Result'],
-  ])(
-    'the %s operation warns once that binary files are not sent',
-    async (operation, parameters, field) => {
-      const file = { data: 'JVBERi0=', mimeType: 'application/pdf', fileName: 'März.pdf' };
-      const of = (data: IDataObject) => ({
-        json: {
-          task_id: 'a',
-          intent: 'read',
-          data,
-          swarm: { ...TEST_ITEM.json.swarm, message: {} },
-        },
-        binary: { file },
-      });
-      const run = (data: IDataObject) =>
-        n8n.run({
-          parameters: {
-            resource: 'task',
-            operation,
-            ...(operation !== 'complete' && { queue: 'work', data: '={{ $json.data }}' }),
-            ...parameters,
-          },
-          items: [of(data), of(data)],
-        });
-      const about = ({ hints }: Ran) => hints.filter((hint) => hint.includes('Payload: Store'));
-      const said = about(await run({ page: 1 }));
-      expect(said).toEqual([expect.stringMatching(/^The file "März\.pdf" is not sent .*\.$/)]);
-      expect(said[0]).toContain(`enter its claim in ${field}`);
-      expect(about(await run({ file: 'claim:1' }))).toEqual([]);
-    },
-  );
-
   it('coerces data to its schema, and does not send an item that fails validation', async () => {
     const schema = { properties: { page: { type: 'integer' } }, required: ['page'] };
     const { items } = await dispatch(

@@ -95,6 +95,8 @@ export class SimulatedBroker {
   readonly deadLetters: Message[] = [];
   /** The IDs of all dead letters ever published, including replayed dead letters. */
   readonly deadLetterIds = new Set<string>();
+  /** Whether a purge or a restore has happened. */
+  hasLostMessages = false;
 
   /** @param onPublished called for each message that was routed */
   constructor(private readonly onPublished: (message: Message) => void = () => undefined) {}
@@ -157,6 +159,7 @@ export class SimulatedBroker {
 
   /** Replaces all messages with the backup. Call this only when no consumer has unacked messages. */
   restore({ ready, delayed, deadLetters }: BrokerBackup): void {
+    this.hasLostMessages = true;
     this.ready.splice(0, Infinity, ...ready.map((message) => ({ ...message })));
     this.delayed.splice(0, Infinity, ...delayed);
     this.deadLetters.splice(0, Infinity, ...deadLetters);
@@ -184,6 +187,7 @@ export class SimulatedBroker {
 
   /** Deletes a message from the delay queues. */
   purge(messageId: string | undefined): void {
+    this.hasLostMessages = true;
     const at = this.delayed.findIndex(({ message }) => message.messageId === messageId);
     if (at >= 0) this.delayed.splice(at, 1);
   }

@@ -1,6 +1,7 @@
 import type { RunEnd } from '../../../src/base/domain/outcome';
 import { CancelSimulation } from './cancellations';
 import { complete, findFaults } from './completion';
+import { FileSimulation } from './files';
 import { makeRepeatable } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
 import { Simulation } from './simulation';
@@ -33,6 +34,8 @@ export function useScenarios() {
       await play(simulation);
       await complete(simulation, ends);
       expect(await findFaults(simulation)).toEqual([]);
+      if (simulation instanceof FileSimulation)
+        expect(await simulation.findUnreleased()).toEqual([]);
     } finally {
       await simulation.remove();
     }

@@ -404,5 +404,6 @@ export function bodyOf({ key, version, tenant }: SimulatedTask) {
 }
 
 export function isOf({ body }: Message, task: SimulatedTask): boolean {
-  return body.toString() === JSON.stringify(bodyOf(task));
+  const { task_id, intent, ref, tenant } = JSON.parse(body.toString()) as ReturnType<typeof bodyOf>;
+  return JSON.stringify({ task_id, intent, ref, tenant }) === JSON.stringify(bodyOf(task));
 }

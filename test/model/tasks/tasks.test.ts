@@ -5,7 +5,8 @@ import { modelRuns, SEED } from '../../support/jest/seed';
 import { cancelEvents, CancelSimulation } from './cancellations';
 import { makeAllCalls, waitUntilOverdue } from './completion';
 import { continuingEvents, ContinuingSimulation } from './continuations';
-import { ENDS, events } from './events';
+import { ENDS, events, eventsWithoutDataLoss } from './events';
+import { FileSimulation } from './files';
 import { UNAVAILABLE } from '../shared/operator';
 import { SETTINGS, type SimulatedRun, Simulation, WAIT_LIMIT_MS } from './simulation';
 import { LATE_SUCCESSES, stopEvents, StopSimulation } from './stops';
@@ -29,6 +30,11 @@ test.each([
   ['each task ends exactly once', Simulation, events],
   ['Cancel applies to all earlier sends and to no later one', CancelSimulation, cancelEvents],
   ['Stop Execution reaches all executions, and is final', StopSimulation, stopEvents],
+  [
+    'files are released when their task no longer needs them',
+    FileSimulation,
+    eventsWithoutDataLoss,
+  ],
   [
     'an attempt keeps only the steps of its own task, and shares no response and no write',
     ContinuingSimulation,

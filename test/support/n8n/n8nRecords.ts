@@ -50,6 +50,7 @@ export interface ExecutionRecord {
   id: string;
   workflowId: string;
   status: string;
+  stoppedAt?: string | null;
   data?: {
     resultData: {
       error?: RecordedError;

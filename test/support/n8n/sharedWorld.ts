@@ -31,7 +31,7 @@ export function joinSwarmWorld(mode: SharedMode, witness?: WitnessOptions): Prom
   });
 }
 
-export type OwnN8nOptions = Omit<SwarmWorldOptions, 'postgres'> & Pick<Place, 'lacksInternals'>;
+export type OwnN8nOptions = SwarmWorldOptions & Pick<Place, 'lacksInternals'>;
 export type OwnN8n = SwarmWorld & { readonly n8n: N8nHost };
 
 /**

@@ -1,10 +1,11 @@
 import { getGroup, ValidationError } from '../../../../src/internal';
-import { field } from '../../../lib/forms/fields';
+import { field, shownIf } from '../../../lib/forms/fields';
 import { fromAi } from '../../../lib/forms/toolFields';
-import { behaviourOf } from '../../../lib/forms/versions';
+import { behaviourOf, since } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
-import { limitFields, oneByOne, type Operation, OperationContext } from '../../operation';
+import { itemsOneByOne, limitFields, type Operation, OperationContext } from '../../operation';
 import { toolOptions } from '../../reach';
+import { resultFileLoader, resultFilesOption, withResultFiles } from '../../resultFiles';
 import { trimForTool } from '../../tools';
 import { readChildren } from './children';
 import { groupIdField, requireGroupId } from './fields';
@@ -41,6 +42,12 @@ const form = {
   options: toolOptions,
 };
 
+/** The released versions have Options only as a tool. Adding them there would count as a change to every such workflow. */
+const nodeOptions = shownIf(
+  { ...since('hasNewDefaults'), '@tool': [false], output: ['children'] },
+  field.options({ includeFiles: resultFilesOption }),
+);
+
 export const getGroupOperation: Operation = {
   name: 'Get',
   action: 'Get group',
@@ -48,11 +55,13 @@ export const getGroupOperation: Operation = {
   toolDescription:
     'Read the results of work that was split among agents: for each part in order its intent, ref, state (open, done, dead_lettered, canceled, unpublished) and result, 20 at a time. Long results are cut.',
   fields: form,
+  variants: { options: nodeOptions },
   execute: (context) =>
-    oneByOne(context, async () => {
+    itemsOneByOne(context, async () => {
       const { values, reach } = new OperationContext(context, form);
       const withRedis = await requireRedis(context);
       const requests = new Set<string>();
+      const loadFiles = resultFileLoader(context, withRedis);
       return async (index) => {
         const { output, returnAll, limit = DEFAULT_LIMIT, offset = 0, ...given } = values(index);
         const groupId = await requireGroupId(context, given.groupId);
@@ -62,13 +71,19 @@ export const getGroupOperation: Operation = {
         const request = JSON.stringify([groupId, output, returnAll, limit, offset]);
         if (behaviourOf(context.getNode()).mergesGroupRequests && requests.has(request)) return [];
         requests.add(request);
-        if (output === 'counts') return [await withRedis((redis) => getGroup(redis, groupId))];
+        if (output === 'counts')
+          return [{ json: { ...(await withRedis((redis) => getGroup(redis, groupId))) } }];
         const first = returnAll ? 0 : wholeNumber('Offset', offset, 0);
         const count = returnAll ? Infinity : wholeNumber('Limit', limit, 1);
         const children = await readChildren(withRedis, reach, groupId, { first, count });
-        return children.map(({ output: _source, ...child }) =>
-          trimForTool(context, child, FOR_AGENTS),
-        );
+        const items = [];
+        for (const { output: _source, ...child } of children) {
+          const { report, files } = await loadFiles(child);
+          items.push(
+            withResultFiles(context, { json: trimForTool(context, report, FOR_AGENTS) }, files),
+          );
+        }
+        return items;
       };
     }),
 };

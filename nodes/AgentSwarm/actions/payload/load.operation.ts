@@ -1,7 +1,17 @@
-import type { IBinaryData, IExecuteFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type LoadedPayload, loadPayload, ValidationError } from '../../../../src/internal';
+import {
+  filesOfPayload,
+  loadPayload,
+  readFilePayload,
+  sum,
+  ValidationError,
+  type WithRedis,
+} from '../../../../src/internal';
+import { attachFiles, loadFiles, prepareFile } from '../../../lib/files/itemFiles';
 import { field } from '../../../lib/forms/fields';
+import { fileStoreOf } from '../../../lib/n8nInternals/instance/fileStore';
+import type { Output } from '../../itemResults';
 import { itemOperation } from '../../operation';
 import { reachOption } from '../../reach';
 import { claimField } from './fields';
@@ -37,6 +47,8 @@ export const loadPayloadOperation = itemOperation({
       await reach.check({ kind: 'claim', name: claim });
       const loaded = await withRedis((redis) => loadPayload(redis, claim));
       if (!loaded) {
+        const stored = await loadStoredFiles(context, withRedis, claim, options.binaryField);
+        if (stored) return stored;
         if (options.ifMissing === 'fail') throw notFound(claim);
         return { json: { claim, found: false } };
       }
@@ -52,21 +64,40 @@ export const loadPayloadOperation = itemOperation({
         ...(payload.kind === 'json' && { payload: payload.value }),
       };
       if (!file) return { json };
-      const binary = await toBinary(context, file, contentType);
+      const binary = await prepareFile(context, file.bytes, {
+        mimeType: contentType,
+        fileName: file.fileName,
+      });
       return { json, binary: { [options.binaryField ?? 'data']: binary } };
     },
 });
 
-async function toBinary(
+/** Loads a payload whose files are in the file store: a large file, or all files of a task or result. */
+async function loadStoredFiles(
   context: IExecuteFunctions,
-  { bytes, fileName }: NonNullable<LoadedPayload['file']>,
-  contentType: string,
-): Promise<IBinaryData> {
-  // `prepareBinaryData` treats the file name as a path: it derives the extension from it and drops everything up to the
-  // last slash. Replace slashes for that call, then restore the original name.
-  const path = fileName?.replaceAll(/[/\\]/g, '_');
-  const file = await context.helpers.prepareBinaryData(bytes, path, contentType);
-  return fileName === undefined ? file : { ...file, fileName };
+  withRedis: WithRedis,
+  claim: string,
+  binaryField = 'data',
+): Promise<Output | undefined> {
+  const payload = await withRedis((redis) => readFilePayload(redis, claim));
+  if (!payload) return undefined;
+  const stored = filesOfPayload(fileStoreOf(context), payload);
+  const [first] = stored;
+  const only = stored.length === 1 ? first : undefined;
+  const json = {
+    claim,
+    found: true,
+    ...(only && { content_type: only.mimeType }),
+    bytes: sum(stored.map(({ bytes }) => bytes)),
+    ...(only?.fileName !== undefined && { file_name: only.fileName }),
+    expires_at: new Date(Date.now() + payload.leftMs).toISOString(),
+  };
+  const files = await loadFiles(context, only ? [{ ...only, field: binaryField }] : stored);
+  return attachFiles(
+    context,
+    { json },
+    files.map((file) => ({ ...file, path: undefined })),
+  );
 }
 
 function notFound(claim: string): ValidationError {

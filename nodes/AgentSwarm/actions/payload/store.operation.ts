@@ -1,18 +1,26 @@
+import { buffer } from 'node:stream/consumers';
+
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import {
-  checkPayloadSize,
+  type FileSource,
   HOUR_MS,
   type Json,
+  MAX_PAYLOAD_BYTES,
   passedOn,
   type Payload,
+  storeLargeFile,
   storePayload,
   ValidationError,
 } from '../../../../src/internal';
+import { sourceOf } from '../../../lib/files/itemFiles';
 import { field } from '../../../lib/forms/fields';
 import { withLabel } from '../../../lib/forms/errors';
+import { hintOnce } from '../../../lib/forms/hints';
 import { toMs } from '../../../lib/forms/parameters';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { fileStoreOf } from '../../../lib/n8nInternals/instance/fileStore';
+import { sweepNowAndThen } from '../../files';
 import { itemOperation } from '../../operation';
 import { timeToLiveField } from './fields';
 
@@ -24,11 +32,15 @@ const ttlOption = timeToLiveField(
 /** The binary field in which most n8n nodes output a file. */
 const DEFAULT_FIELD = 'data';
 
-/** Stores a payload in Redis and outputs its claim, a reference that a task can use as its `ref`. */
+const IS_TEXT = /^text\/|^application\/json$/;
+const LARGE_TEXT =
+  "This file is larger than 1 MiB, so a task's payload field will not have its text. Read it in the worker with Payload: Load and Extract From File.";
+
+/** Stores a payload and outputs its claim, a reference that a task can use as its `ref`. */
 export const storePayloadOperation = itemOperation({
   name: 'Store',
   action: 'Store payload',
-  description: 'Store large data in Redis and get a claim for it',
+  description: 'Store large data or a file and get a claim for it',
   toolDescription:
     'Store a large amount of data and get a short claim for it. Other agents can get the claim as the ref of a task.',
   done: 'stored',
@@ -58,20 +70,35 @@ export const storePayloadOperation = itemOperation({
     if (parameters.text('content', 'Content')(0) === 'file') hintAtOthers(context);
     return async (index) => {
       const { content, payload: json, binaryField, options } = values(index);
-      const payload: Payload =
-        content === 'file'
-          ? await readFilePayload(context, index, binaryField)
+      const file = content === 'file' ? findFile(context, index, binaryField) : undefined;
+      const settings = { ttlMs: toMs(options.ttlHours, HOUR_MS) };
+      const store = async () => {
+        if (file && (await file.size()) > MAX_PAYLOAD_BYTES) {
+          if (IS_TEXT.test(file.mimeType)) hintOnce(context, LARGE_TEXT, 'warning');
+          sweepNowAndThen(context, withRedis);
+          return await withRedis((redis) =>
+            storeLargeFile(redis, fileStoreOf(context), file, settings),
+          );
+        }
+        const payload: Payload = file
+          ? {
+              kind: 'bytes',
+              bytes: await buffer(await file.open()),
+              contentType: file.mimeType,
+              fileName: file.fileName,
+            }
           : { kind: 'json', value: json as Json };
-      const ttlMs = toMs(options.ttlHours, HOUR_MS);
-      const stored = payload.kind === 'json' ? payload.value : payload.bytes;
-      const claims = await passedOn(stored, reach.passOn);
-      const { claim, contentType, bytes, expiresAt } = await withRedis((redis) =>
-        storePayload(redis, { ...payload, claims }, { ttlMs }),
-      ).catch((error: unknown) => {
+        const claims = await passedOn(
+          payload.kind === 'json' ? payload.value : payload.bytes,
+          reach.passOn,
+        );
+        return await withRedis((redis) => storePayload(redis, { ...payload, claims }, settings));
+      };
+      const { claim, contentType, bytes, expiresAt } = await store().catch((error: unknown) => {
         throw withLabel({ ttlMs: ttlOption.displayName }, error);
       });
       await reach.add([{ kind: 'claim', name: claim }]);
-      const fileName = payload.kind === 'bytes' ? payload.fileName : undefined;
+      const fileName = file?.fileName;
       return {
         json: {
           claim,
@@ -96,11 +123,11 @@ function hintAtOthers(context: IExecuteFunctions): void {
   });
 }
 
-async function readFilePayload(
+function findFile(
   context: IExecuteFunctions,
   index: number,
   field: string | undefined,
-): Promise<Payload> {
+): FileSource {
   if (field === undefined) {
     throw new ValidationError('Input Binary Field', 'is empty', 'Enter the field with the file.');
   }
@@ -108,8 +135,10 @@ async function readFilePayload(
   // exactly one file, use that file.
   const files = Object.keys(context.getInputData()[index]?.binary ?? {});
   const [name = field] = field === DEFAULT_FIELD && files.length === 1 ? files : [field];
-  const { id, mimeType, fileName } = context.helpers.assertBinaryData(index, name);
-  if (id !== undefined) checkPayloadSize((await context.helpers.getBinaryMetadata(id)).fileSize);
-  const bytes = await context.helpers.getBinaryDataBuffer(index, name);
-  return { kind: 'bytes', bytes, contentType: mimeType, fileName: fileName || undefined };
+  const binary = context.helpers.assertBinaryData(index, name);
+  return sourceOf(
+    context,
+    { field: DEFAULT_FIELD },
+    { ...binary, fileName: binary.fileName || undefined },
+  );
 }

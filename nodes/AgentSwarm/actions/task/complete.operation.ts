@@ -13,15 +13,21 @@ import { readStepsSoFar } from '../../../lib/executions/failedSteps';
 import { refusalsIn, refuseResult } from '../../../lib/executions/refusedResults';
 import { flowContextOf } from '../../../lib/n8nInternals/otherExecutions/executionRecord';
 import { withoutDelivery } from '../../../lib/executions/taskOutputs';
-import { field } from '../../../lib/forms/fields';
+import { field, shownIf } from '../../../lib/forms/fields';
+import { includeFilesField } from '../../../lib/forms/fileOptions';
+import { fileStoreOf } from '../../../lib/n8nInternals/instance/fileStore';
 import { readSchema } from '../../../lib/forms/schemas';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { fromAi } from '../../../lib/forms/toolFields';
-import { fileWatcher } from '../../files';
+import { InputFiles } from '../../files';
 import { unlessEmpty } from './fields';
 import { outcomeOperation } from './outcomeOperation';
 
 const options = {
+  includeFiles: shownIf(
+    { '@tool': [false] },
+    includeFilesField("Whether the item's files are part of the result"),
+  ),
   resultSchema: field.json(
     'Result Schema',
     'JSON Schema for the result. A mismatch fails this node without completing the task, so an agent can correct the result and call the tool again. If the execution ends without a valid result, the attempt fails.',
@@ -50,7 +56,7 @@ export const completeOperation = outcomeOperation({
   options,
   async read({ parameters, context, reach }, withRedis) {
     const stepsOf = await readStepsSoFar(context);
-    const watchFile = fileWatcher(context, 'Result');
+    const inputFiles = new InputFiles(context);
     const json = parameters.json('result', 'Result');
     const text = parameters.text('result', 'Result');
     const raw = parameters.value('result', 'Result');
@@ -111,7 +117,11 @@ export const completeOperation = outcomeOperation({
           throw error;
         }
       }
-      if (result !== undefined) watchFile(index, { data: result });
+      const { json: rest, files } = inputFiles.take(index, {
+        data: result,
+        ref: result === undefined || undefined,
+      });
+      if (files.length > 0) result = rest ?? {};
       watchOthers?.(delivery, result);
       const named = claimsWithin(result);
       return {
@@ -119,6 +129,7 @@ export const completeOperation = outcomeOperation({
         failedSteps,
         ...(behaviour.checksMemoryForSmallResults && { checksMemory: true }),
         ...(omitsResult && { omitsResult }),
+        ...(files.length > 0 && { files: { store: fileStoreOf(context), files } }),
         ...(result !== undefined && { result: result as Json }),
         ...(named.length > 0 && { claims: [...(await reach.passOn(named))] }),
       };

@@ -9,6 +9,7 @@ import {
   type DispatchResult,
   dispatchSchema,
   type DispatchSettings,
+  type FileSource,
   HOUR_MS,
   isBlank,
   KnownTasks,
@@ -31,6 +32,7 @@ import {
   shownIf,
   toSettings,
 } from '../../../lib/forms/fields';
+import { includeFilesField } from '../../../lib/forms/fileOptions';
 import { readDataSchema } from '../../../lib/forms/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { KIB, type Parameters, toMs } from '../../../lib/forms/parameters';
@@ -48,7 +50,7 @@ import {
 import { keepSamples } from '../../../lib/executions/samples';
 import { warnOrRefuse } from '../../../lib/workerCheck/senderTest';
 import { redisIfChosen } from '../../credentials';
-import { fileWatcher } from '../../files';
+import { InputFiles, sweepNowAndThen } from '../../files';
 import { type Operation, OperationContext } from '../../operation';
 import { trimForTool } from '../../tools';
 import { timeToLiveField } from '../payload/fields';
@@ -61,6 +63,7 @@ import {
   taskOf,
   maxRoundsOf,
   maxRoundsOption,
+  unlessEmpty,
   warnOfLoop,
 } from './fields';
 import { hasDefaultData, withoutWebhookHeaders } from './webhookHeaders';
@@ -91,6 +94,12 @@ const MOVED = { ...since('hasShortForms'), '@tool': [false] };
 
 const optionFields = {
   exchange: exchangeOption,
+  includeFiles: shownIf(
+    { '@tool': [false] },
+    includeFilesField(
+      "Whether each item's files go with its task, and arrive on the worker's item",
+    ),
+  ),
   intent: shownIf(MOVED, taskField.intent),
   ref: shownIf(MOVED, taskField.ref),
   taskId: shownIf({ '/deduplicateBy': ['content', 'custom'] }, taskId),
@@ -182,7 +191,7 @@ const form = {
       choices: {
         content: [
           'Content',
-          'Compare data, ref, intent, tenant and group ID. A task needs data or a ref for this.',
+          'Compare data, files, ref, intent, tenant and group ID. A task needs data, a file or a ref for this.',
         ],
         custom: [
           'Custom Key',
@@ -293,7 +302,8 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const withRedis = await redisIfChosen(context);
   const reach = withRedis && run.reach;
   const checkRef = await reach?.refs();
-  const watchFile = fileWatcher(context, 'Ref');
+  const inputFiles = new InputFiles(context);
+  const files = new Map<number, readonly FileSource[]>();
   const count = context.getInputData().length;
   const ownerOf = behaviour.inheritsTenant ? await readTaskOwner(finder, count) : undefined;
   const inherited = new Map<number, TaskTenant | undefined>();
@@ -317,16 +327,20 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     callbackUrls.set(index, item.options.callbackUrl);
     if (request.deduplicateBy === 'content') byContent.add(index);
     checkRef?.(request.ref);
-    watchFile(index, request);
-    return request;
+    const taken = inputFiles.take(index, request);
+    if (taken.files.length === 0) return request;
+    files.set(index, taken.files);
+    return { ...request, data: unlessEmpty(taken.json) as DispatchRequest['data'] };
   };
-  const sampled = readFirst(isTest(context) ? count : 0, readRequest);
+  const sampled = readFirst(isTest(context) || inputFiles.areExpected ? count : 0, readRequest);
+  const refused = await addFiles(context, inputFiles, sampled, files);
+  if (withRedis && files.size > 0) sweepNowAndThen(context, withRedis);
   // Store the samples while the tasks are sent. Otherwise an unavailable Redis would be waited for twice.
   const keeping = keepSamples(context, [...sampled.values()], {
     sends: 'tasks',
     dispatch: settings,
   });
-  if (withRedis && sampled.size > 0) {
+  if (withRedis && sampled.size > 0 && isTest(context)) {
     await warnOrRefuse(context, withRedis, [...sampled.values()]).catch(async (error: unknown) => {
       await keeping;
       throw error;
@@ -335,7 +349,10 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const results = await withPublisher(broker, (publisher) =>
     dispatch({
       count,
-      request: (index) => sampled.get(index) ?? readRequest(index),
+      request(index) {
+        if (refused.has(index)) throw refused.get(index);
+        return sampled.get(index) ?? readRequest(index);
+      },
       callbackUrl: (index) => callbackUrls.get(index),
       origin: readOrigin(context, finder),
       async round(index) {
@@ -395,6 +412,32 @@ function readFirst(count: number, read: (index: number) => DispatchRequest) {
   return requests;
 }
 
+/**
+ * Checks and hashes the files of all items, and adds them to the requests.
+ *
+ * @returns the errors of the items whose files cannot be sent. Their requests are removed.
+ * @throws such an error if it would fail the node, so that no task is sent
+ */
+async function addFiles(
+  context: IExecuteFunctions,
+  inputFiles: InputFiles,
+  requests: Map<number, DispatchRequest>,
+  files: ReadonlyMap<number, readonly FileSource[]>,
+): Promise<Map<number, unknown>> {
+  const refused = new Map<number, unknown>();
+  const refuse = (index: number) => (error: unknown) => {
+    if (!context.continueOnFail()) throw error;
+    refused.set(index, error);
+    requests.delete(index);
+  };
+  for (const [index, own] of files) await inputFiles.checkLimits(index, own).catch(refuse(index));
+  for (const [index, request] of requests) {
+    const read = await inputFiles.read(index, files.get(index) ?? []).catch(refuse(index));
+    if (read) requests.set(index, { ...request, files: read });
+  }
+  return refused;
+}
+
 /** Extends the error for a missing queue with the advice to test its trigger. Returns other errors unchanged. */
 function mentionSamples(error: unknown, sampledQueues: readonly string[]): unknown {
   const queue = missingQueueOf(error);
@@ -426,7 +469,13 @@ function requestOf(
   traceparent: string | undefined,
   timeZone: string | undefined,
 ): DispatchRequest {
-  const { delaySeconds, callbackUrl: _sender, exchange: _to, ...more } = item.options;
+  const {
+    delaySeconds,
+    callbackUrl: _sender,
+    exchange: _to,
+    includeFiles: _files,
+    ...more
+  } = item.options;
   const { intent = item.intent, ref = item.ref } = more;
   // Without a Destination, the form cannot hide Routing Key for a queue.
   if (more.routingKey !== undefined && (item.destination ?? item.options.exchange) === undefined)

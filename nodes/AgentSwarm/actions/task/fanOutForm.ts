@@ -1,6 +1,7 @@
 import { BUDGET_LABELS, groupSchema, MINUTE_MS } from '../../../../src/internal';
 import { dollarsField } from '../../../lib/forms/dollars';
 import { field, movedToOptions, shownIf } from '../../../lib/forms/fields';
+import { includeFilesField } from '../../../lib/forms/fileOptions';
 import { fromAi } from '../../../lib/forms/toolFields';
 import { defaultsOf, since } from '../../../lib/forms/versions';
 import { listOptions } from './fanOutList';
@@ -68,6 +69,12 @@ export const fanOutOptions = {
   },
   priority: taskField.priority,
   exchange: exchangeOption,
+  includeFiles: shownIf(
+    { '@tool': [false] },
+    includeFilesField(
+      "Whether each item's files go with its task. With a list, each task gets the files of the list's item.",
+    ),
+  ),
   maxChildren: field.number('Max Tasks', 'If there are more tasks, the node fails and sends none', {
     min: 1,
     max: 100_000,

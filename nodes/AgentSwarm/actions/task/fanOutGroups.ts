@@ -5,6 +5,7 @@ import {
   type ChildRequest,
   dispatchSchema,
   type FanOutWork,
+  type FileContent,
   groupSchema,
   MINUTE_MS,
   splitList,
@@ -25,7 +26,7 @@ import { hintOnce } from '../../../lib/forms/hints';
 import { readDataSchema } from '../../../lib/forms/schemas';
 import { behaviourOf, defaultOf } from '../../../lib/forms/versions';
 import { requireRedis } from '../../credentials';
-import { fileWatcher } from '../../files';
+import { InputFiles, sweepNowAndThen } from '../../files';
 import { failedItem } from '../../itemResults';
 import type { OperationContext } from '../../operation';
 import { Reach } from '../../reach';
@@ -106,6 +107,8 @@ interface Planning {
   readonly form: Form;
   /** Whether an empty task list is valid. Its group then has no children, and must not be sent. */
   readonly allowsEmpty: boolean;
+  /** See `readAttachments`. */
+  readonly knownFiles?: Record<string, FileContent> | undefined;
   /** Returns the error items for the input items of an invalid group, or throws to fail the node. */
   readonly failed: (error: unknown, items: readonly number[]) => INodeExecutionData[];
 }
@@ -119,10 +122,10 @@ interface Planning {
  */
 export async function planGroups(
   run: GroupRun,
-  { form, allowsEmpty, failed }: Planning,
+  { form, allowsEmpty, failed, knownFiles }: Planning,
 ): Promise<GroupOrItems<PlannedGroup>[]> {
   const { context } = run;
-  const read = groupReader(run, form);
+  const read = groupReader(run, { form, knownFiles });
   const batches = await readBatches(run);
   const plan = async (batch: Batch): Promise<PlannedGroup> => {
     const group = { ...batch, ...(await read(batch)) };
@@ -207,12 +210,38 @@ function headerFilter(context: IExecuteFunctions): (item: Values) => Values {
 const SENDS_HEADERS =
   "The tasks include the Webhook's request headers, which may contain secrets. To leave them out, set Data to {{ $json.body }}.";
 
+/**
+ * Adds the files of their input items to requests. Returns `requests` itself if there are none.
+ *
+ * @param itemOf returns the index of a request's input item
+ */
+async function withFiles(
+  inputFiles: InputFiles,
+  requests: ChildRequest[],
+  itemOf: (at: number) => number,
+): Promise<ChildRequest[]> {
+  const taken = requests.map((request, at) => inputFiles.take(itemOf(at), request));
+  if (taken.every(({ files }) => files.length === 0)) return requests;
+  for (const [at, { files }] of taken.entries()) {
+    if (at === 0 || itemOf(at) !== itemOf(at - 1)) await inputFiles.checkLimits(itemOf(at), files);
+  }
+  const children: ChildRequest[] = [];
+  for (const [at, { json, files }] of taken.entries()) {
+    const read = await inputFiles.read(itemOf(at), files);
+    children.push({
+      ...requests[at],
+      ...(read && { data: unlessEmpty(json), files: read }),
+    } as ChildRequest);
+  }
+  return children;
+}
+
 /** Returns a function that reads a batch's group settings, child requests and parent delivery token. */
-function groupReader(run: GroupRun, form: Form) {
+function groupReader(run: GroupRun, { form, knownFiles }: Pick<Planning, 'form' | 'knownFiles'>) {
   const { context, parameters, values, finder } = run;
   const isList = isOfList(run);
   const traceparent = readTrace(parameters, finder);
-  const watchFile = fileWatcher(context, 'Ref');
+  const inputFiles = new InputFiles(context, knownFiles);
   const notify = (message: string) => hintOnce(context, message);
   const plan = planReader(run, notify);
   const withoutHeaders = headerFilter(context);
@@ -236,11 +265,12 @@ function groupReader(run: GroupRun, form: Form) {
     const withRedis = await requireRedis(context);
     const token =
       delivery === undefined ? undefined : await verifyTokenForChange(context, delivery, withRedis);
-    const children = childrenOf(items);
+    const requests = childrenOf(items);
     const reach = new Reach(context);
     const checkRef = await reach.refs();
-    for (const { ref } of children) checkRef(ref);
-    items.forEach((index, at) => watchFile(index, children[at] ?? {}));
+    for (const { ref } of requests) checkRef(ref);
+    const children = await withFiles(inputFiles, requests, (at) => items[isList ? 0 : at] ?? 0);
+    if (children !== requests) sweepNowAndThen(context, withRedis);
     const task = delivery === undefined ? undefined : (await finder.triggerItems()).get(delivery);
     const work = {
       ...groupOf(values(first), form, context),

@@ -2,6 +2,7 @@ import { claimsOfResult, parseQueueId, viewTask } from '../../../../src/internal
 import { field } from '../../../lib/forms/fields';
 import { behaviourOf } from '../../../lib/forms/versions';
 import { itemOperation } from '../../operation';
+import { resultFileLoader, resultFilesOption, withResultFiles } from '../../resultFiles';
 import { trimForTool } from '../../tools';
 import { readTarget, targetFields, targetOptions } from './target';
 
@@ -28,11 +29,15 @@ export const getOperation = itemOperation({
   toolDescription:
     'Look up a task that you dispatched to other agents: its state (unknown, queued, running, retrying, waiting, done, dead_lettered, canceled), its attempts, and its result when it is done. Do not call this repeatedly: a task may take minutes.',
   done: 'looked up',
-  fields: { ...targetFields, options: field.options(targetOptions) },
+  fields: {
+    ...targetFields,
+    options: field.options({ ...targetOptions, includeFiles: resultFilesOption }),
+  },
   prepare(run, withRedis) {
     const { context, reach } = run;
     const target = readTarget(run, withRedis, 'read');
     const { detectsKeyType, namesWaits, returnsQueue } = behaviourOf(context.getNode());
+    const loadFiles = resultFileLoader(context, withRedis);
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
@@ -50,9 +55,14 @@ export const getOperation = itemOperation({
         });
       }
       await reach.addClaims(claimsOfResult(report));
-      const { claims: _claims, ...shown } = { ...report, ...(status.kind === 'sent' && queued) };
+      const loaded = await loadFiles(report);
+      const { claims: _claims, ...shown } = {
+        ...loaded.report,
+        ...(status.kind === 'sent' && queued),
+      };
       const queue = returnsQueue && { queue: parseQueueId(task.queueId).queue };
-      return { json: trimForTool(context, { ...shown, ...queue }, FOR_AGENTS) };
+      const json = trimForTool(context, { ...shown, ...queue }, FOR_AGENTS);
+      return withResultFiles(context, { json }, loaded.files);
     };
   },
 });

@@ -4,16 +4,22 @@ import {
   type DeliveryItem,
   handOff,
   type HandOffWork,
+  openFiles,
   reportOutcomeWithRetry,
   ValidationError,
+  withDistinctFields,
   withPublisher,
 } from '../../../../src/internal';
 import { readBrokerSettings } from '../../../lib/forms/credentials';
-import { field } from '../../../lib/forms/fields';
+import { field, shownIf } from '../../../lib/forms/fields';
+import { includeFilesField } from '../../../lib/forms/fileOptions';
 import { fromAi } from '../../../lib/forms/toolFields';
+import { liveTokenOf } from '../../../lib/executions/deliveryFinder';
 import { readStepsSoFar } from '../../../lib/executions/failedSteps';
+import { detachFiles } from '../../../lib/files/itemFiles';
+import { fileStoreOf } from '../../../lib/n8nInternals/instance/fileStore';
 import { readTrace } from '../../../lib/executions/origin';
-import { fileWatcher } from '../../files';
+import { InputFiles } from '../../files';
 import { destinationFields, destinationOf, exchangeOption, taskField, unlessEmpty } from './fields';
 import { taskOperation } from './outcomeOperation';
 
@@ -60,15 +66,24 @@ export const handOffOperation = taskOperation({
       '',
     ),
   },
-  options: { exchange: exchangeOption, priority: taskField.priority },
+  options: {
+    exchange: exchangeOption,
+    includeFiles: shownIf(
+      { '@tool': [false] },
+      includeFilesField(
+        "Whether to add the item's files to those of the task, which always go with it. A file in the same field is replaced.",
+      ),
+    ),
+    priority: taskField.priority,
+  },
   /**
    * Builds the request that forwards the current task to another queue. Values in the form override the task's own
    * values.
    */
-  async read({ parameters, values, context, finder, reach }) {
+  async read({ parameters, values, context, finder, reach }, withRedis) {
     const broker = await readBrokerSettings(context);
     const traceparent = readTrace(parameters, finder);
-    const watchFile = fileWatcher(context, 'Data');
+    const inputFiles = new InputFiles(context);
     const stepsOf = await readStepsSoFar(context);
     return async (index, delivery) => {
       const task = await finder.findTask(delivery);
@@ -80,10 +95,16 @@ export const handOffOperation = taskOperation({
         );
       }
       const { task_id, ref, tenant, deadline, payload: _loaded, ...others } = task;
-      const { intent: before, data: had, swarm: swarmOf, ...unknown } = others;
+      const { intent: before, data, swarm: swarmOf, ...unknown } = others;
       const swarm = swarmOf as unknown as DeliveryItem['swarm'];
       const item = values(index);
-      const added = unlessEmpty(item.data) as IDataObject | undefined;
+      const hasFiles = liveTokenOf(delivery)?.files !== undefined;
+      // In combined binary mode, the trigger has put the task's files into its JSON.
+      const withoutFiles = (json: unknown) =>
+        detachFiles(context, { json }, hasFiles ? () => true : undefined).json;
+      const had = withoutFiles(data);
+      const taken = inputFiles.take(index, { ref: hasFiles || ref, data: unlessEmpty(item.data) });
+      const added = taken.json as IDataObject | undefined;
       const request: { [Name in keyof HandOffWork['request']]: unknown } = {
         to: destinationOf(item),
         intent: item.intent ?? before,
@@ -96,22 +117,30 @@ export const handOffOperation = taskOperation({
         priority: item.options.priority ?? swarm.message.priority,
         traceparent: traceparent(index),
       };
-      watchFile(index, request);
       return {
         broker,
         failedSteps: stepsOf(delivery),
         passOn: reach.passOn,
+        async readFiles(claims: readonly string[]) {
+          const own = await withRedis((redis) => openFiles(redis, fileStoreOf(context), claims));
+          const byField = new Map(
+            [...withDistinctFields(own), ...taken.files].map((file) => [file.field, file]),
+          );
+          await inputFiles.checkLimits(index, [...byField.values()]);
+          return await inputFiles.read(index, [...byField.values()]);
+        },
         request: request as HandOffWork['request'],
-        unknown: unknown as HandOffWork['unknown'],
+        unknown: withoutFiles(unknown) as HandOffWork['unknown'],
         parent: swarm.parent,
         hops: swarm.hops ?? [],
         here: { queue: swarm.queue, intent: before as string, note: item.note },
       };
     };
   },
-  async report(withRedis, task, { broker, failedSteps, ...work }, stop) {
+  async report(withRedis, task, { broker, failedSteps, readFiles, ...work }, stop) {
+    const request = { ...work.request, files: await readFiles(task.files ?? []) };
     const sent = await withPublisher(broker, (publisher) =>
-      handOff({ task, ...work, publisher, withRedis }),
+      handOff({ task, ...work, request, publisher, withRedis }),
     );
     const outcome = { kind: 'complete', result: { handed_off: { ...sent } }, failedSteps } as const;
     await reportOutcomeWithRetry(withRedis, task, outcome, stop);

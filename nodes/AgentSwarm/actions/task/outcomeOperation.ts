@@ -110,7 +110,8 @@ export function outcomeOperation<F extends Form, O extends Form>(
         outcome,
         stop,
       );
-      if (result_omitted)
+      if (result_omitted?.reason === 'files_missing') warn(result_omitted.message);
+      else if (result_omitted)
         warn(`The task is done, but its result was not stored. ${result_omitted.message}`);
       return {
         recorded,

@@ -87,6 +87,10 @@ export const INTERNALS = {
     problem: 'hooks.retryOf and resumeToken are missing',
     effect: 'A manually retried execution may dispatch its tasks again.',
   },
+  file_store: {
+    problem: 'BinaryDataService.store or one of its methods for deleting is missing',
+    effect: 'Files are stored in Redis, so a task or a result can have at most 1 MiB of them.',
+  },
   workflow_nodes: {
     problem: 'workflow.nodes or executeData.node is missing',
     effect:

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 /*
  * Accesses services in n8n's dependency injection container, for data that node contexts do not expose: the workflows
  * and records of other executions, and the number of workers. All uses are read-only, except the restart of
- * triggers, `stopExecution` and `errorWorkflow.ts`. `test/contract/n8nTexts.test.ts` looks for each service in the installed n8n.
+ * triggers, `stopExecution`, `errorWorkflow.ts` and `fileStore.ts`. `test/contract/n8nTexts.test.ts` looks for each service in the installed n8n.
  */
 
 export interface N8nService {
@@ -18,6 +18,7 @@ const PUBLICATION = '../dist/workflows/publication/workflow-publication';
 
 export const N8N_SERVICES = {
   ActiveExecutions: { from: ['../dist/active-executions'] },
+  BinaryDataService: { from: ['n8n-core'] },
   ExecutionPersistence: { from: ['../dist/executions/execution-persistence'], since: '2.40.7' },
   ExecutionRepository: { from: ['@n8n/db'] },
   ExecutionService: { from: ['../dist/executions/execution.service'] },

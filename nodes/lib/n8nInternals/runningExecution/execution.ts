@@ -28,10 +28,10 @@ export function afterExecution(context: object, handler: (run: IRun) => Promise<
 }
 
 /** Registers a handler for the end of an execution that has run all its nodes, before n8n saves it. Ignores its errors. */
-export function beforeSavingSuccess(context: object, handler: (run: IRun) => void): void {
-  additionalData(context).hooks?.handlers?.workflowExecuteAfter?.unshift((run) => {
+export function beforeSavingSuccess(context: object, handler: (run: IRun) => unknown): void {
+  additionalData(context).hooks?.handlers?.workflowExecuteAfter?.unshift(async (run) => {
     try {
-      if (!run.data.resultData.error && !run.waitTill) handler(run);
+      if (!run.data.resultData.error && !run.waitTill) await handler(run);
     } catch {
       // An error would keep n8n from saving the execution.
     }

@@ -195,6 +195,7 @@ export class ConversationCollector {
       case 'keep':
         return await this.publishCopy(reading.task, reading.copy, channel);
       case 'canceled':
+        await this.options.payloads.releaseFiles(reading.task);
         return settlement.drop(reading.task, 'canceled', channel.ack);
       case 'drop':
         settlement.drop(reading.task, 'done', channel.ack);
@@ -207,15 +208,20 @@ export class ConversationCollector {
     copy: Copy,
     channel: SessionChannel,
   ): Promise<SettleResult | 'task' | undefined> {
-    const { settlement, waitForRedis, emit, onUnavailable } = this.options;
+    const { settlement, payloads, waitForRedis, emit, onUnavailable } = this.options;
     const { task, conversation } = message;
     const delayMs = this.delayOf(copy);
     const store = () => this.store(message, delayMs + COPY_LATE_MS);
-    const found = await this.inTurn(copy.conversation, () => waitForRedis(store, channel.signal));
+    let hasNewFiles = false;
+    const found = await this.inTurn(copy.conversation, async () => {
+      hasNewFiles = await payloads.takeFiles(task, false, channel.signal);
+      return await waitForRedis(store, channel.signal);
+    });
     switch (found.kind) {
       case 'task':
         return 'task';
       case 'duplicate':
+        if (hasNewFiles) await payloads.releaseFiles(task);
         return settlement.drop(task, found.state, channel.ack);
       case 'full':
         onUnavailable(new Error(REDIS_IS_FULL));

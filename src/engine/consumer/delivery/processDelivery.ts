@@ -147,6 +147,7 @@ async function processLeased(
     // Register the task's callback recipients first. They must be known before the task ends, and before its workflow
     // can pass them on to another task with the Fan Out or Hand Off operation.
     await ctx.callbacks.expect(task, signal);
+    if (task.reference.agent_swarm_files) await ctx.payloads.takeFiles(task, true, signal);
     const refusal = await passGates(ctx.leasedGates, ticket, lease);
     if (refusal) ticket.reach('settling');
     if (refusal?.kind === 'requeue') {

@@ -318,6 +318,7 @@ export class LeasedRun {
         isLast,
         client: clientOf(task),
         tenant: tenantOfTask(task),
+        files: loaded.files?.claims,
       });
       return ctx.signer.signText(writeToken(token));
     };

@@ -128,6 +128,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     publisher,
     groupProgress,
     callbacks,
+    payloads: options.payloads,
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
     postponed: options.postponed,

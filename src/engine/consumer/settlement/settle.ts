@@ -21,6 +21,7 @@ import type {
   WorkflowName,
 } from '../../../base/domain/task';
 import type { QuotaVerdict } from '../../../base/domain/waits';
+import type { TaskPayloads } from '../../payloads/taskPayloads';
 import type { GroupProgress } from '../../groups/progress';
 import type {
   RetryLater,
@@ -40,12 +41,16 @@ import type { RedisClient } from '../../../base/redis/client';
 import { afterEnd } from '../../tasks/outcomes/afterEnd';
 import type { RecordResult, RetryRequest, TaskStateStore } from '../../tasks/lifecycle/taskState';
 
+/** The cases in which a delivery's message has no further part in its task. */
+const UNUSED: readonly WithoutRun['kind'][] = ['duplicate', 'superseded', 'canceled'];
+
 interface SettlementOptions {
   readonly redis: RedisClient;
   readonly taskState: TaskStateStore;
   readonly publisher: SettlementPublisher;
   readonly groupProgress: GroupProgress;
   readonly callbacks: Callbacks;
+  readonly payloads: TaskPayloads;
   readonly queueId: string;
   readonly queue: string;
   readonly waitLimitMs: number;
@@ -149,6 +154,9 @@ export class Settlement {
     recorded?.();
     await state.publish?.();
     await this.followUp(task);
+    const { kind } = state.result;
+    if (task.reference.agent_swarm_files && (kind === 'done' || kind === 'canceled'))
+      await this.options.payloads.releaseFiles(task);
     await over?.();
     ack(task.delivery.tag);
     return state.result;
@@ -173,7 +181,10 @@ export class Settlement {
     ack: Ack,
   ): Promise<SettleResult | undefined> {
     const { tag } = task.delivery;
-    const { taskState, declaredDelayMs } = this.options;
+    const { taskState, payloads, declaredDelayMs } = this.options;
+    // The task's retry or dead letter gets this message's files, even if another message has started the task.
+    if (task.reference.agent_swarm_files && !UNUSED.includes(found.kind))
+      await payloads.takeFiles(task, true);
     switch (found.kind) {
       case 'superseded': {
         // A newer message, such as a retry, has replaced this delivery. Usually this delivery only came back because
@@ -204,11 +215,14 @@ export class Settlement {
       }
       case 'canceled':
         await this.options.callbacks.canceled(task);
+        await payloads.releaseFiles(task);
         return this.drop(task, 'canceled', ack);
       case 'duplicate': {
         const isRedundant = await taskState.isRedundantOriginal(task);
         // Report the task's end to its fan-out group again, in case a crash prevented the first report.
         await this.followUp(task);
+        if (task.reference.agent_swarm_files && !isRedundant)
+          await payloads.releaseDuplicate(task, found.state);
         ack(tag);
         return isRedundant ? REDUNDANT : { kind: 'dropped', state: found.state };
       }

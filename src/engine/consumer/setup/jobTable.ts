@@ -61,7 +61,7 @@ const JOBS = {
   releasedRetries: 'idle',
   /** Publishes the join task of each closed group. */
   joins: 'idle',
-  /** Resumes executions that wait at Run in Parallel. The triggers of a process share this work. */
+  /** Resumes executions that wait at Run in Parallel, and deletes expired files. The triggers of a process share this work. */
   resumes: 'idle',
   /** Sends pending callbacks. */
   callbacks: 'idle',

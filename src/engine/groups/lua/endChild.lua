@@ -60,7 +60,8 @@ if not is_first and ARG.ending == 'done' then
 end
 if takes_result and ARG.result ~= '' then
   redis.call('HSET', KEY.results, ARG.index, ARG.result)
-  if string.find(ARG.result, '^{"agent_swarm_result":{"claim"') then redis.call('HSET', KEY.group, 'has_payloads', 1) end
+  local first_field = string.match(ARG.result, '^{"agent_swarm_result":{"(%a+)"')
+  if first_field == 'claim' or first_field == 'files' then redis.call('HSET', KEY.group, 'has_payloads', 1) end
 end
 local ttl = redis.call('PTTL', KEY.group)
 redis.call('PEXPIRE', KEY.completions, ttl)

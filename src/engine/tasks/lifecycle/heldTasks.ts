@@ -3,8 +3,7 @@ import type { Job } from '../../../base/core/jobs';
 import { memoize } from '../../../base/core/maps';
 import { currentTime, DAY_MS } from '../../../base/core/time';
 import type { Task } from '../../../base/domain/task';
-import { claimsIn, isClaim } from '../../../base/messages/claims';
-import { grantsOf } from '../../../base/messages/grants';
+import { isClaim } from '../../../base/messages/claims';
 import { isWaitLimitId } from '../../../base/messages/waitLimit';
 import { Batcher, batchWithFallback } from '../../../base/redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../../base/redis/client';
@@ -14,6 +13,7 @@ import { lua } from '../../../base/redis/scriptTypes';
 import { scanScores } from '../../../base/redis/sortedSets';
 import { type Awaiting, noteHold, readAwaiting } from '../../groups/holdNotes';
 import { extendPayloads } from '../../payloads/payloads';
+import { usableClaims } from '../../payloads/taskPayloads';
 import { describeHold } from '../../queues/holdWording';
 import { hasKnownEnd, type QueueHold, type QueueHolds, readHoldOf } from '../../queues/queueHolds';
 import { type Owner, ownerOf } from '../cancel/rule';
@@ -51,12 +51,11 @@ interface Change {
 
 function heldOf(task: Task): Held {
   const { key, fingerprint, delivery, child, replays } = task;
-  const claims = grantsOf(delivery.headers) ?? claimsIn(delivery.headers);
   return {
     key,
     content: fingerprint.slice(0, 16),
     ...ownerOf(task),
-    claims: [...new Set(claims.filter(isClaim))],
+    claims: usableClaims(delivery.headers).filter(isClaim),
     // Whoever replays a child wants it to run, even after the deadline.
     group: replays === undefined ? child?.group : undefined,
   };

@@ -92,10 +92,10 @@ export const takePendingOutcomeScript = luaScript(__dirname, 'takePendingOutcome
  */
 export function serializeWaitingTask(task: Task): string {
   const { delivery, reference, arrivedAt: _here, ...rest } = task;
-  const { task_id, intent, tenant } = reference;
+  const { task_id, intent, tenant, agent_swarm_files } = reference;
   return JSON.stringify({
     ...rest,
-    reference: { task_id, intent, tenant },
+    reference: { task_id, intent, tenant, agent_swarm_files },
     delivery: {
       ...delivery,
       headers: withoutDeepHeaders(delivery.headers),

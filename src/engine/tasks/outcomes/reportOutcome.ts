@@ -17,10 +17,13 @@ import {
   type Omission,
   omission,
   omitted,
+  type ReturnedFiles,
   type StoredResult,
   stubOf,
 } from '../../../base/domain/result';
 import { MAX_PAYLOAD_BYTES, MAX_SHARE } from '../../payloads/payloads';
+import { releaseFiles } from '../../payloads/filePayloads';
+import { missingFiles } from '../../payloads/resultPayloads';
 import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
@@ -38,6 +41,7 @@ interface CompleteOptions {
   readonly omitsResult?: boolean | undefined;
   /** Completes the task with `result_omitted`, because the node could not convert its result to JSON. */
   readonly isNotJson?: boolean | undefined;
+  readonly files?: ReturnedFiles | undefined;
   /** What has failed in the execution so far. */
   readonly failedSteps?: readonly FailedStep[] | undefined;
 }
@@ -80,12 +84,17 @@ type Reply = [
 export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
-  { checksMemory, omitsResult, isNotJson, failedSteps, isFinal, ...outcome }: NodeOutcome,
+  { checksMemory, omitsResult, isNotJson, files, failedSteps, isFinal, ...outcome }: NodeOutcome,
 ): Promise<OutcomeReceipt> {
   const { key } = token;
   const prepared =
     outcome.kind === 'complete'
-      ? await prepareComplete(redis, token, outcome, { checksMemory, omitsResult, isNotJson })
+      ? await prepareComplete(redis, token, outcome, {
+          checksMemory,
+          omitsResult,
+          isNotJson,
+          files,
+        })
       : undefined;
   const [reply, before] = prepared
     ? await recordComplete(redis, token, prepared, failedSteps)
@@ -111,10 +120,16 @@ export async function reportOutcome(
     case 'already':
       return { recorded: false, before };
     case 'recorded': {
-      const reason = prepared && stubOf(prepared)?.omitted;
-      return { recorded: true, ...(reason !== undefined && { result_omitted: omission(reason) }) };
+      const missing = prepared && omissionOf(prepared);
+      return { recorded: true, ...(missing && { result_omitted: missing }) };
     }
   }
+}
+
+function omissionOf(stored: StoredResult): Omission | undefined {
+  const { omitted: reason, files, filesError } = stubOf(stored) ?? {};
+  if (filesError !== undefined) return missingFiles(filesError);
+  return reason === undefined || files !== undefined ? undefined : omission(reason);
 }
 
 /**
@@ -126,10 +141,13 @@ async function prepareComplete(
   redis: RedisClient,
   token: LiveToken,
   result: StoredResult,
-  { checksMemory, omitsResult, isNotJson }: CompleteOptions,
+  { checksMemory, omitsResult, isNotJson, files }: CompleteOptions,
 ): Promise<StoredResult> {
   if (isNotJson) return omitted('not_json');
-  const prepared = await prepareResult(redis, token, result, { ignoresMemory: !checksMemory });
+  const prepared = await prepareResult(redis, token, result, {
+    ignoresMemory: !checksMemory,
+    files,
+  });
   if (prepared.kind === 'prepared') return prepared.stored;
   if (omitsResult) return omitted(prepared.kind);
   const error = notStored(prepared);
@@ -295,6 +313,8 @@ export async function recordOutcome(
   );
   const [kind, , membership] = reply;
   if (membership === undefined) return reply;
+  // After a Wait node, the task's message does not return to a trigger for days.
+  if (token.files) await releaseFiles(redis, token.files, key);
   await afterEnd(redis, {
     queueId,
     key,

@@ -1,10 +1,12 @@
 import { checkDepth } from '../../../base/core/depth';
 import type { Json } from '../../../base/core/json';
-import { DAY_MS, HOUR_MS } from '../../../base/core/time';
+import { currentTime, DAY_MS, HOUR_MS } from '../../../base/core/time';
 import {
+  claimsOfStub,
   hasStubKey,
   MAX_INLINE_BYTES,
   omitted,
+  type ReturnedFiles,
   SMALL_RESULT_BYTES,
   type StoredResult,
   stubOf,
@@ -15,10 +17,16 @@ import { CLAIM_PREFIX } from '../../../base/domain/names';
 import type { TaskName } from '../../../base/domain/task';
 import { GIVE_UP_MS } from '../../callbacks/retryPolicy';
 import { claimsWithin, passedOn } from '../../../base/messages/grants';
-import { deletePayload, MAX_PAYLOAD_BYTES, writePayload } from '../../payloads/payloads';
+import {
+  deletePayload,
+  extendPayloads,
+  MAX_PAYLOAD_BYTES,
+  writePayload,
+} from '../../payloads/payloads';
+import { storeReturnedFiles } from '../../payloads/resultPayloads';
 import type { RedisClient } from '../../../base/redis/client';
 import { reserveMemory, UNREQUESTED_SHARE } from '../../../base/redis/memory';
-import { readTask } from '../../../base/redis/taskRecord';
+import { readTask, type TaskRecord } from '../../../base/redis/taskRecord';
 import { createdBy } from '../records/created';
 
 /**
@@ -36,6 +44,8 @@ interface PrepareOptions {
   /** Skips the Redis memory check for a result that is small enough to be stored inline. */
   readonly ignoresMemory: boolean;
   readonly hasFiles?: boolean;
+  /** Without this, the result only records that it had files. */
+  readonly files?: ReturnedFiles | undefined;
 }
 
 /**
@@ -48,7 +58,7 @@ export async function prepareResult(
   redis: RedisClient,
   task: TaskName,
   { result, claims }: StoredResult,
-  { ignoresMemory, hasFiles }: PrepareOptions,
+  { ignoresMemory, hasFiles, files }: PrepareOptions,
 ): Promise<PreparedResult> {
   if (result === undefined) return { kind: 'prepared', stored: {} };
   const bytes = Buffer.byteLength(JSON.stringify(checkDepth('Result', result)));
@@ -58,16 +68,24 @@ export async function prepareResult(
   if (!isExempt && (await reserveMemory(redis, bytes)).kind === 'full') {
     return { kind: 'memory_limit', bytes };
   }
-  const files = hasFiles ? { omitted: 'binary_data' } : undefined;
-  if (isInline) {
-    const value = files || hasStubKey(result) ? toStub({ value: result, ...files }) : result;
+  const note = hasFiles || files ? { omitted: 'binary_data' } : undefined;
+  if (isInline && !files) {
+    const value = note || hasStubKey(result) ? toStub({ value: result, ...note }) : result;
     return { kind: 'prepared', stored: { result: value, ...(claims && { claims }) } };
   }
   const inner = claims ?? claimsWithin(result);
+  const kept = files && (await storeReturnedFiles(redis, files));
+  const ttlMs = await readLifetime(redis, task);
+  await extendPayloads(redis, claimsOfStub(kept), ttlMs);
+  const until = currentTime() + ttlMs;
   const payload = { kind: 'json', value: result, claims: inner } as const;
-  const { claim, expiresAt } = await writePayload(redis, payload, await readLifetime(redis, task));
-  const stub = toStub({ claim, until: expiresAt, ...files });
-  return { kind: 'prepared', stored: { result: stub, claims: [claim, ...inner] } };
+  const claim = isInline ? undefined : (await writePayload(redis, payload, ttlMs)).claim;
+  // The claims come first, where `endChild.lua` looks for them.
+  const stub = { claim, ...kept, until, ...(isInline && { value: result }), ...note };
+  return {
+    kind: 'prepared',
+    stored: { result: toStub(stub), claims: [...claimsOfStub(stub), ...inner] },
+  };
 }
 
 /**
@@ -82,18 +100,41 @@ async function readLifetime(redis: RedisClient, task: TaskName): Promise<number>
   return Math.max(ttlMs, callbacks ? GIVE_UP_MS : DAY_MS) + TTL_MARGIN_MS;
 }
 
-/** Deletes the payload of a prepared result that was not recorded for its task. */
+/** Deletes the payloads of a prepared result that was not recorded for its task. */
 export async function discardResult(
   redis: RedisClient,
   task: TaskName,
   stored: StoredResult,
 ): Promise<void> {
-  const claim = stubOf(stored)?.claim;
-  if (claim === undefined) return;
+  const claims = claimsOfStub(stubOf(stored));
+  if (claims.length === 0) return;
   // Check the task record before deleting, because the result may have been recorded after all. If Redis's reply is
   // lost, the write is retried. The retry can then report "not recorded" although the first write succeeded.
   const { result, output } = await readTask(redis, task, 'result', 'output');
-  if (!`${result} ${output}`.includes(claim)) await deletePayload(redis, claim);
+  for (const claim of claims)
+    if (!`${result} ${output}`.includes(claim)) await deletePayload(redis, claim);
+}
+
+const COMPLETION = ['state', 'outcome', 'resultSource'] as const;
+
+const isCompleted = ({
+  state,
+  outcome,
+  resultSource,
+}: TaskRecord<(typeof COMPLETION)[number]>): boolean =>
+  (state === 'done' || outcome === 'complete') && resultSource !== 'missing';
+
+/** Whether a task has a result already, so that the output of its last node is not needed. */
+const hasOwnResult = async (redis: RedisClient, task: TaskName): Promise<boolean> =>
+  isCompleted(await readTask(redis, task, ...COMPLETION));
+
+/** Stores the files of an output ahead of the output itself, for a host that may delete them in between. */
+export async function rescueFiles(
+  redis: RedisClient,
+  task: TaskName,
+  files: ReturnedFiles,
+): Promise<void> {
+  if (!(await hasOwnResult(redis, task))) await storeReturnedFiles(redis, files);
 }
 
 /**
@@ -110,7 +151,8 @@ export async function prepareOutput(
 ): Promise<StoredResult | undefined> {
   if (output.kind === 'none' || output.kind === 'deferred') return {};
   if (output.kind === 'omitted') return omitted(output.reason);
-  const { json, hasFiles, hasStatusUrl } = output;
+  const { json, hasFiles, files, hasStatusUrl } = output;
+  if (files && (await hasOwnResult(redis, task))) return undefined;
   const bytes = Buffer.byteLength(json);
   // Fast path: most results are small enough to keep without reading the task record.
   const isAlwaysKept =
@@ -118,11 +160,9 @@ export async function prepareOutput(
     (bytes <= MAX_INLINE_BYTES &&
       (await reserveMemory(redis, bytes, UNREQUESTED_SHARE)).kind === 'reserved');
   if (!isAlwaysKept) {
-    const fields = ['state', 'outcome', 'resultSource', 'membership', 'callbacks'] as const;
-    const { state, outcome, resultSource, ...readers } = await readTask(redis, task, ...fields);
-    const isCompleted = state === 'done' || outcome === 'complete';
-    if (isCompleted && resultSource !== 'missing') return undefined;
-    if (!hasStatusUrl && !readers.membership && !readers.callbacks) {
+    const record = await readTask(redis, task, ...COMPLETION, 'membership', 'callbacks');
+    if (isCompleted(record)) return undefined;
+    if (!hasStatusUrl && !record.membership && !record.callbacks) {
       return omitted(bytes > MAX_INLINE_BYTES ? 'not_requested' : 'memory_limit');
     }
     if (bytes > MAX_PAYLOAD_BYTES) return omitted('too_large');
@@ -131,7 +171,7 @@ export async function prepareOutput(
   const claims = json.includes(CLAIM_PREFIX)
     ? await usableClaims(redis, output, result)
     : undefined;
-  const options = { ignoresMemory: isAlwaysKept, hasFiles };
+  const options = { ignoresMemory: isAlwaysKept, hasFiles, files };
   const prepared = await prepareResult(redis, task, { result, claims }, options);
   return prepared.kind === 'prepared' ? prepared.stored : omitted(prepared.kind);
 }

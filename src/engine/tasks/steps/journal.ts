@@ -5,7 +5,8 @@ import type { Gap, RetryFrom } from '../../../base/failures/startingPoint';
 import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { reserveMemory } from '../../../base/redis/memory';
 import { seal, sealKeyOf, unseal } from './seal';
-import type { Step } from './step';
+import { isWrite, ROOT, type Step } from './step';
+import { type FileAccess, StepFiles } from './stepFiles';
 import { type StepChanges, StepTree } from './stepTree';
 import { appendSteps, type AppendVerdict, type StoredJournal } from './storage';
 import { summarize } from './summary';
@@ -30,11 +31,14 @@ export interface JournalHead {
   readonly execution: string;
   /** A digest of the trigger's item. */
   readonly content: string | undefined;
+  /** The IDs that the task's files have in `execution`. */
+  readonly inputFiles?: readonly string[] | undefined;
 }
 
 interface Segment extends StepChanges {
   readonly head?: JournalHead | undefined;
   readonly admitted: readonly string[];
+  readonly files?: string | undefined;
   /** Whether the attempt had failed or ended when it wrote this segment. */
   readonly isClosed: boolean;
 }
@@ -45,6 +49,8 @@ export interface JournalContent {
   readonly steps: StepTree;
   /** The values that Remove Duplicates has let through, as digests. They outlast a start at the trigger. */
   readonly admitted: readonly string[];
+  /** The claim of a payload with copies of the steps' files. Each has its ID in the steps as its field. */
+  readonly files?: string | undefined;
   readonly isClosed: boolean;
 }
 
@@ -59,7 +65,10 @@ export function decryptJournal(
     const all = segments.map((sealed) => unseal(key, sealed ?? Buffer.of()) as Segment);
     for (const segment of all) steps.apply(segment);
     const [head, isClosed = false] = [all[0]?.head, all.at(-1)?.isClosed];
-    return head && { head, steps, isClosed, admitted: all.flatMap(({ admitted }) => admitted) };
+    const files = all.findLast((segment) => segment.files)?.files;
+    return (
+      head && { head, steps, files, isClosed, admitted: all.flatMap(({ admitted }) => admitted) }
+    );
   } catch {
     return undefined;
   }
@@ -68,6 +77,9 @@ export function decryptJournal(
 export interface JournalOptions {
   readonly steps?: StepTree | undefined;
   readonly admitted?: JournalContent['admitted'] | undefined;
+  readonly files?: JournalContent['files'];
+  /** If set, a failed attempt keeps the files of its LLM steps and writes. */
+  readonly keepsFiles?: FileAccess | undefined;
   readonly withRedis: WithRedis;
   readonly token: LiveToken;
   readonly secret: string;
@@ -87,6 +99,7 @@ export class Journal {
   isSuperseded = false;
 
   private gap: Gap | undefined;
+  private readonly files: StepFiles | undefined;
   private hasEnded = false;
   /** Whether Redis has this attempt's earlier segments. */
   private isWriter: boolean;
@@ -109,6 +122,7 @@ export class Journal {
     this.steps = content.steps ?? new StepTree();
     this.admitted = [...(content.admitted ?? [])];
     this.gap = content.gap;
+    this.files = content.keepsFiles && new StepFiles(content.keepsFiles, content.files);
     this.seenClaim = stored?.claim ?? '';
     this.isWriter = stored?.writer === token.fence;
     const segments = (this.isWriter && stored?.segments) || [];
@@ -176,12 +190,24 @@ export class Journal {
     this.next = { claims: false, closes: false };
     const append = () => this.withRedis((redis) => this.append(redis, claims, closes));
     try {
+      if (closes && !this.gap) await this.keepFiles();
       const verdict = await retryWhileUnavailable(append, { limitMs: JOURNAL_WAIT_MS });
       this.hasEnded = verdict === 'ended';
       this.isSuperseded = verdict === 'superseded';
     } catch (error) {
       if (error instanceof UnavailableError) this.pausedUntil = performance.now() + OUTAGE_MS;
     }
+  }
+
+  private async keepFiles(): Promise<void> {
+    const { files, token, head } = this;
+    if (!files) return;
+    const paid = this.steps.below(ROOT).filter(({ effect }) => effect === 'llm' || isWrite(effect));
+    for (const step of paid) this.complete(step);
+    const ids = paid
+      .flatMap((step) => step.files ?? [])
+      .filter((id) => !head.inputFiles?.includes(id));
+    await files.keep(this.withRedis, token, [...new Set(ids)]);
   }
 
   private async append(
@@ -195,7 +221,12 @@ export class Journal {
     const changes = this.steps.takeChanges(isWhole);
     const admitted = this.admitted.slice(isWhole ? 0 : this.admittedStored);
     this.admittedStored = this.admitted.length;
-    const rest = { head: isWhole ? this.head : undefined, admitted, isClosed: closes };
+    const rest = {
+      head: isWhole ? this.head : undefined,
+      admitted,
+      files: this.files?.claim,
+      isClosed: closes,
+    };
     for (const step of this.gap ? [] : changes.steps) this.complete(step);
     const key = (this.key ??= sealKeyOf(this.secret, this.token));
     let segment = this.gap ? undefined : seal(key, { ...changes, ...rest });

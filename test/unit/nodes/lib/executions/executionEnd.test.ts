@@ -138,7 +138,11 @@ test.each([
         executionTimeoutTimestamp: now + 50_000,
       },
     };
-    onExecutionEnd(context as never, async (it) => void ends.push(it));
+    onExecutionEnd(
+      context as never,
+      async () => undefined,
+      async (it) => void ends.push(it),
+    );
     await ended?.(run('canceled', {}, { startedAt: new Date(now - 10_000) }));
     expect(ends).toMatchObject([end]);
   },

@@ -57,7 +57,7 @@ function recordOf(keys: readonly string[], runs: readonly Run[]): IRunExecutionD
 
 /** Returns each task's result, or the reason why it has no result. */
 const resultsOf = (keys: readonly string[], ...runs: Run[]) =>
-  [...(taskOutputsOf('1', recordOf(keys, runs))?.values() ?? [])].map((output) => {
+  [...(taskOutputsOf({} as never, '1', recordOf(keys, runs))?.values() ?? [])].map((output) => {
     if (output.kind === 'json') return JSON.parse(output.json) as unknown;
     return output.kind === 'omitted' ? output.reason : output.kind;
   });
@@ -201,5 +201,5 @@ test('a task in a batch keeps its result when a later workflow branch aggregates
 
 test('no results are collected from an execution unless its trigger requested them', () => {
   const record = { ...recordOf(['a'], []), executionData: { contextData: {} } };
-  expect(taskOutputsOf('1', record as IRunExecutionData)).toBeUndefined();
+  expect(taskOutputsOf({} as never, '1', record as IRunExecutionData)).toBeUndefined();
 });

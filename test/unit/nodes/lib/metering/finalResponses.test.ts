@@ -110,7 +110,11 @@ test.each([true, false])(
     const happened: string[] = [];
     const before = () => beforeExecutionEnd(context, async () => happened.push('before'));
     if (isFirst) before();
-    onExecutionEnd(context, async () => void happened.push('reported'));
+    onExecutionEnd(
+      context as never,
+      async () => undefined,
+      async () => void happened.push('reported'),
+    );
     if (!isFirst) before();
     await end('Root', 'no');
     expect(happened).toEqual(['before', 'reported']);
