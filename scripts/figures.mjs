@@ -18,6 +18,7 @@ const BENCHES = [
   'cancel',
   'budget',
   'list',
+  'files',
   'page',
   'steps',
 ];

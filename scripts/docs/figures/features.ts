@@ -14,6 +14,28 @@ export const conversations = ({
   ],
 });
 
+export const files = ({ settings, single, queue }: Results['files']): Section => ({
+  title: 'A list of files',
+  sources: ['files'],
+  paragraphs: [
+    `Run in Parallel sends files of ${settings.size_mb} MB to a worker that returns them unchanged. The time includes reading them from disk. The memory is that of the largest n8n process. The retention is simulated by deleting the payloads from Redis.`,
+    table(
+      ['n8n', 'Files', 'Returned intact', 'Duration', 'Peak memory', 'Copies left'],
+      ...Object.entries({ 'Regular mode, disk': single, 'Queue mode, PostgreSQL': queue }).flatMap(
+        ([mode, runs]) =>
+          runs.map((run) => [
+            mode,
+            run.files,
+            run.intact,
+            `${run.seconds} s`,
+            `${formatted(run.peak_memory_mb)} MB`,
+            run.copies_after_results,
+          ]),
+      ),
+    ),
+  ],
+});
+
 export const tenants = ({ settings, ...runs }: Results['tenants']): Section => ({
   title: 'Tenant backlogs',
   sources: ['tenants'],

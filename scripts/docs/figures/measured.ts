@@ -148,6 +148,10 @@ export interface Results {
     ours: Figures<'mails_repeated_otherwise'>;
     misses: string[];
   };
+  files: Record<
+    'single' | 'queue',
+    Figures<'files' | 'intact' | 'seconds' | 'peak_memory_mb' | 'copies_after_results'>[]
+  > & { settings: Figures<'size_mb'> };
   budget: {
     settings: Figures<'tasks' | 'covered' | 'prefetch'>;
     held: Figures<'limit_usd' | 'spent_usd'>;
