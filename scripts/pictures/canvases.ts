@@ -11,6 +11,7 @@ const EXAMPLES = [
   'research-swarm',
   'document-pipeline',
   's3-files',
+  'summarise-pdfs',
   'signup',
   'approval',
   'two-providers',

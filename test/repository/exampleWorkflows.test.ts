@@ -26,7 +26,11 @@ const OPENAI = '@n8n/n8n-nodes-langchain.lmChatOpenAi';
 const SCHEDULE = 'n8n-nodes-base.scheduleTrigger';
 
 /** Trigger types that a user can run from the editor without first sending any input. */
-const BY_CLICK = ['n8n-nodes-base.manualTrigger', 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger'];
+const BY_CLICK = [
+  'n8n-nodes-base.manualTrigger',
+  'n8n-nodes-base.formTrigger',
+  'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger',
+];
 
 describe.each(listFolder(FOLDER).filter((file) => file.endsWith('.json')))(
   'the example workflow %s',
@@ -69,7 +73,10 @@ describe.each(listFolder(FOLDER).filter((file) => file.endsWith('.json')))(
         )
         .map(({ name }) => name);
       const idle = nodes
-        .filter(({ type }) => hasWorker && /\.(manualTrigger|scheduleTrigger|webhook)$/.test(type))
+        .filter(
+          ({ type }) =>
+            hasWorker && /\.(manualTrigger|formTrigger|scheduleTrigger|webhook)$/.test(type),
+        )
         .map(({ name }) => name)
         .filter((name) => !getChildNodes(connections, name).some((next) => senders.includes(next)));
       expect(idle).toEqual([]);
