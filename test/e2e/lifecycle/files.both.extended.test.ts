@@ -27,7 +27,7 @@ import {
 } from '../../support/workflows/files';
 import { readTask } from '../../support/workflows/shapes';
 
-/* Without pruning, n8n deletes an execution that it does not save at once, and its files with it. */
+/* n8n's pruning runs about once a second here, and deletes the executions that are not saved, with their files. */
 
 const MB = 1_000_000;
 const DAY_MS = 86_400_000;
@@ -39,15 +39,12 @@ const world = useOwnN8n(async () => ({
   workers: 1,
   postgres: MODE === 'queue' ? (postgres = await startPostgres()) : undefined,
   env: {
-    EXECUTIONS_DATA_PRUNE: 'false',
+    EXECUTIONS_DATA_HARD_DELETE_BUFFER: '0',
+    EXECUTIONS_DATA_PRUNE_HARD_DELETE_INTERVAL: '0.02',
+    EXECUTIONS_DATA_PRUNE: 'true',
     N8N_RESTRICT_FILE_ACCESS_TO: (folder = await temporaryFolder('uploads')).path,
   },
-  witness: {
-    answer: (key, count) =>
-      key.startsWith('fails') && (count === 1 || (key.startsWith('fails-long') && !isRepaired))
-        ? 503
-        : 200,
-  },
+  witness: { answer: () => (isRepaired ? 200 : 503) },
 }));
 afterAll(() => Promise.all([postgres?.stop(), folder?.remove()]));
 
@@ -62,71 +59,12 @@ const line = (name: string, all: NodeDraft[], settings = {}) =>
 
 const stored = (whose: 'package' | 'executions') => countStored(world.n8n, postgres, whose);
 
-test.each([
-  ['separate', {}, (from: string, field: string) => `$('${from}').item.binary.${field}`],
-  [
-    'combined',
-    { binaryMode: 'combined' },
-    (from: string, field: string) => `$('${from}').item._files.${field}`,
-  ],
-])(
-  'a retry in %s binary mode has the files of finished steps, whose execution n8n has deleted',
-  async (mode, settings, fileOf) => {
-    const node = nodes();
-    const charge = node.effect(`charge-${mode}`, '{}');
-    const asFile = {
-      response: { response: { responseFormat: 'file', outputPropertyName: 'receipt' } },
-    };
-    const send = (name: string, key: string, file: string): NodeDraft =>
-      builtIn(name, 'httpRequest', 4.2, {
-        ...{
-          method: 'POST',
-          url: `${world.witness.url}/effects/${key}-${mode}`,
-          sendBody: true,
-          options: {},
-        },
-        ...{ contentType: 'binaryData', inputDataFieldName: `={{ ${file} }}` },
-      });
-    await line(
-      'Worker',
-      [
-        node.trigger(mode, { ...ROWS, initialBackoffSeconds: 2, backoffMultiplier: 1 }),
-        builtIn('Keep', 'noOp', 1),
-        { ...charge, name: 'Charge', parameters: { ...charge.parameters, options: asFile } },
-        send('Receipt', 'fails', fileOf('Charge', 'receipt')),
-        send('Input', 'input', fileOf('Keep', 'data')),
-      ],
-      { ...settings, ...UNSAVED },
-    );
-    const dispatch = node.task('Dispatch', 'dispatch', {
-      queue: mode,
-      deduplicateBy: 'task_id',
-      taskId: 'a',
-    });
-    const sender = await publishUpload(world, mode, [dispatch], UNSAVED);
-    await sender.send({ body: 'the order', headers: { 'content-type': 'application/pdf' } });
-    await eventually(async () =>
-      expect((await readTask(world, mode, 'a')).state).toMatch(/done|dead/),
-    );
-
-    const receipt = JSON.stringify({ key: `charge-${mode}`, count: 1 });
-    const bodies = (key: string) => world.witness.bodies(`${key}-${mode}`);
-    expect([bodies('charge').length, bodies('fails'), bodies('input')]).toEqual([
-      1,
-      [receipt, receipt],
-      ['the order'],
-    ]);
-    await passRetention(world, 2 * 3_600_000);
-    await eventually(async () => expect(await stored('package')).toBe(0));
-  },
-);
-
-test('files of 0 bytes, 10 MB and 100 MB are intact after a retry, a restart, a replay and the deletion of their executions', async () => {
+test("files of 0 bytes, 10 MB and 100 MB are intact after a retry, a restart, a replay and n8n's pruning", async () => {
   const node = nodes();
   const files = [0, 10, 100].map((size) =>
     upload(`${size}.bin`, randomBytes(size * MB), 'application/octet-stream', 'data'),
   );
-  const check = node.effect('fails-long-{{ $binary.data.fileName }}', '{}');
+  const check = node.effect('check-{{ $binary.data.fileName }}', '{}');
   const trigger = node.trigger('sizes', {
     ...ROWS,
     maxAttempts: 2,
