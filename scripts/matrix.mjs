@@ -28,6 +28,7 @@ const SMOKE = [
   '/metering/(metering|afterWait)\\.',
   '/rateLimits/rateLimitedChatModel\\.single\\.',
   '/swarms/chains\\.',
+  '/files/files\\.both\\.',
 ];
 const IN_IMAGE = '/trigger/image\\.queue\\.';
 const TEXTS = '/contract/n8nTexts\\.';
