@@ -98,8 +98,11 @@ export class FileSimulation extends Simulation {
   private store(): string {
     const claim = newClaim();
     const [key, { client }] = [this.keyOf(claim), this.server.client];
-    void client.hset(key, { files: '[]', installation: 'model', users: 1 });
-    void client.pexpire(key, QUEUED_MS);
+    // Simulated time can make the client give up on a reply, but Redis still runs the commands.
+    void Promise.allSettled([
+      client.hset(key, { files: '[]', installation: 'model', users: 1 }),
+      client.pexpire(key, QUEUED_MS),
+    ]);
     return claim;
   }
 
