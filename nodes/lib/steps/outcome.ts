@@ -3,6 +3,7 @@ import type { INode, INodeExecutionData } from 'n8n-workflow';
 import {
   fieldsIn,
   isServerUnavailable,
+  isServiceError,
   messageOf,
   type Step,
   type StepFailure,
@@ -110,11 +111,12 @@ export function failureOf(
   { firstError: error, hasFailed }: Outcome,
 ): StepFailure | undefined {
   if (!error || !hasFailed) return undefined;
-  const { message, httpStatus: status } = readRecordedError(record, [...error, { node }], {});
+  const read = readRecordedError(record, [...error, { node }], {});
   const onlyQuotes = step.effect === 'local' && !isRunnerFailure(messageOf(error[0]));
   return {
-    message,
-    status,
+    message: read.message,
+    status: read.httpStatus,
+    isOfService: isServiceError(read) || undefined,
     onlyQuotes: onlyQuotes || undefined,
     stops: kindOf(node) === 'stopAndError' || undefined,
   };

@@ -172,7 +172,9 @@ export function planNextTry(
   const { steps } = attempt.journal;
   const { message, status: httpCode } = failure ?? {};
   const isHeldUp =
-    !failure || isServiceError(readRecordedError(recordOf(context), [{ message, httpCode }], {}));
+    !failure ||
+    failure.isOfService ||
+    isServiceError(readRecordedError(recordOf(context), [{ message, httpCode }], {}));
   const keepsWrites = attempt.protectsWrites || (effect !== 'call' && effect !== 'llm');
   const depth = hasStopped(steps, id)
     ? 'trigger'

@@ -82,6 +82,18 @@ test.each([
   },
 );
 
+test('Retry On Fail repeats no e-mail of a sub-workflow after an SMTP reply that asks to wait', async () => {
+  const { writes } = await disturb(
+    {
+      items: 2,
+      blocks: [{ kind: 'call', mode: 'once', body: [{ kind: 'mail' }], onError: 'retries' }],
+    },
+    [['busy', 'request', /^item1 .*Mail/]],
+    { retryFrom: 'failed_node' },
+  );
+  expect(writes).toHaveLength(2);
+});
+
 test('an item whose response was lost keeps its generated key if the node reports the ordinary error of another item', async () => {
   const { writes } = await disturb({ items: 2, blocks: [{ kind: 'key' }, { kind: 'post' }] }, [
     ['error', 'request', /^item0 .* Post/],
