@@ -5,14 +5,7 @@ import { join } from 'node:path';
 import { MODE } from '../../support/n8n/mode';
 import { ROWS } from '../../support/n8n/swarmWorld';
 import { useOwnN8n } from '../../support/n8n/useOwnN8n';
-import {
-  builtIn,
-  draft,
-  inTurn,
-  type NodeDraft,
-  nodesOf,
-  publish,
-} from '../../support/nodes/workflowNodes';
+import { builtIn, nodesOf } from '../../support/nodes/workflowNodes';
 import { temporaryFolder } from '../../support/process/temporaryFolder';
 import { type Postgres, startPostgres } from '../../support/servers/postgres';
 import { runCli } from '../../support/clients/cli';
@@ -22,7 +15,9 @@ import {
   countStored,
   outputWithFiles,
   passRetention,
+  publishLine,
   publishUpload,
+  UNSAVED,
   upload,
 } from '../../support/workflows/files';
 import { readTask } from '../../support/workflows/shapes';
@@ -49,13 +44,6 @@ const world = useOwnN8n(async () => ({
 afterAll(() => Promise.all([postgres?.stop(), folder?.remove()]));
 
 const nodes = () => nodesOf(world.credentials, world.witness.url);
-const UNSAVED = {
-  saveDataSuccessExecution: 'none',
-  saveDataErrorExecution: 'none',
-  saveExecutionProgress: false,
-};
-const line = (name: string, all: NodeDraft[], settings = {}) =>
-  publish(world.n8n, draft(name, all, inTurn(...all.map((one) => one.name)), settings));
 
 const stored = (whose: 'package' | 'executions') => countStored(world.n8n, postgres, whose);
 
@@ -79,7 +67,7 @@ test("files of 0 bytes, 10 MB and 100 MB are intact after a retry, a restart, a 
     },
     options: {},
   });
-  await line('Worker', [trigger, check, again], UNSAVED);
+  await publishLine(world, 'Worker', [trigger, check, again], UNSAVED);
   const form = { queue: 'sizes', deduplicateBy: 'task_id', taskId: '={{ $binary.data.fileName }}' };
   const read = builtIn('Read', 'readWriteFile', 1, {
     fileSelector: join(folder.path, '*.bin'),

@@ -1,17 +1,16 @@
 import { MODE } from '../../support/n8n/mode';
 import { ROWS } from '../../support/n8n/swarmWorld';
 import { useOwnN8n } from '../../support/n8n/useOwnN8n';
-import {
-  builtIn,
-  draft,
-  inTurn,
-  type NodeDraft,
-  nodesOf,
-  publish,
-} from '../../support/nodes/workflowNodes';
+import { builtIn, type NodeDraft, nodesOf } from '../../support/nodes/workflowNodes';
 import { type Postgres, startPostgres } from '../../support/servers/postgres';
 import { eventually } from '../../support/time/until';
-import { countStored, passRetention, publishUpload } from '../../support/workflows/files';
+import {
+  countStored,
+  passRetention,
+  publishLine,
+  publishUpload,
+  UNSAVED,
+} from '../../support/workflows/files';
 import { readTask } from '../../support/workflows/shapes';
 
 /* Without pruning, n8n deletes an execution that it does not save at once, and its files with it. */
@@ -26,13 +25,6 @@ const world = useOwnN8n(async () => ({
 afterAll(() => postgres?.stop());
 
 const nodes = () => nodesOf(world.credentials, world.witness.url);
-const UNSAVED = {
-  saveDataSuccessExecution: 'none',
-  saveDataErrorExecution: 'none',
-  saveExecutionProgress: false,
-};
-const line = (name: string, all: NodeDraft[], settings = {}) =>
-  publish(world.n8n, draft(name, all, inTurn(...all.map((one) => one.name)), settings));
 
 const stored = (whose: 'package' | 'executions') => countStored(world.n8n, postgres, whose);
 
@@ -61,7 +53,8 @@ test.each([
         },
         ...{ contentType: 'binaryData', inputDataFieldName: `={{ ${file} }}` },
       });
-    await line(
+    await publishLine(
+      world,
       'Worker',
       [
         node.trigger(mode, { ...ROWS, initialBackoffSeconds: 2, backoffMultiplier: 1 }),

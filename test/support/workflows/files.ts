@@ -96,6 +96,17 @@ export function formOf(files: readonly Upload[], fields: Record<string, string> 
   return form;
 }
 
+/** The settings of a workflow whose executions n8n deletes, with their files. */
+export const UNSAVED = {
+  saveDataSuccessExecution: 'none',
+  saveDataErrorExecution: 'none',
+  saveExecutionProgress: false,
+};
+
+/** Publishes a workflow that runs `nodes` one after the other. */
+export const publishLine = ({ n8n }: SwarmWorld, name: string, nodes: NodeDraft[], settings = {}) =>
+  publish(n8n, draft(name, nodes, inTurn(...nodes.map((one) => one.name)), settings));
+
 /** Publishes a webhook that responds at once, followed by `nodes`. The last has a node on its second output, if it has one. */
 export async function publishUpload(
   world: SwarmWorld,
