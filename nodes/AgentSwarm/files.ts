@@ -39,7 +39,7 @@ export class InputFiles {
   private readonly attachments = new Map<unknown, Attachments>();
   private hasWarned: boolean;
 
-  /** @param known see `readAttachments` */
+  /** @param known the sizes and hashes of files that were read before, by `FileSource.key`. New ones are added. */
   constructor(
     private readonly context: IExecuteFunctions,
     private readonly known: Record<string, FileContent> = {},
@@ -95,7 +95,7 @@ export class InputFiles {
 
   /** @throws ValidationError naming the item, if its files exceed a limit */
   async checkLimits(index: number, files: readonly FileSource[]): Promise<void> {
-    // Files that were hashed before have passed, and their execution need not find them again.
+    // Files that were hashed before have passed this check, so do not ask n8n for their sizes again.
     if (files.every(({ key }) => key !== undefined && key in this.known)) return;
     await checkFileLimits(files).catch((error: unknown) => {
       if (!(error instanceof ValidationError)) throw error;

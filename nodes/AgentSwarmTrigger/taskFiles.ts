@@ -29,7 +29,7 @@ export async function loadTaskFiles(
   return await loadFiles(context, files);
 }
 
-/** The files of an execution's tasks. Tasks have the shape that `asTasks` returns. */
+/** Loads the files of an execution's tasks, and holds them by task. A task is an item as `asTasks` returns it. */
 export class ArrivingFiles {
   private readonly loaded = new Map<INodeExecutionData | undefined, LoadedFile[]>();
 

@@ -36,7 +36,7 @@ export interface EndedChild {
   readonly row: IDataObject;
   /** Whether the result is the output of the worker's last node. */
   readonly isOutput: boolean;
-  /** The result's files, as files of this execution. */
+  /** The result's files, already copied into the current execution. */
   readonly files: readonly LoadedFile[];
   readonly verdict: ChildVerdict;
 }

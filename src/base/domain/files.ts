@@ -51,11 +51,11 @@ export interface Attachments {
   readonly store: FileStore;
   readonly files: readonly FileSource[];
   readonly bytes: number;
-  /** See `digestOfFiles`. */
+  /** The hash of all files, from `digestOfFiles`. */
   readonly sha256: string;
 }
 
-/** The limits for the files of one task or result together. */
+/** One task or result may have `MAX_FILES` files, with `MAX_FILE_BYTES` in total. */
 export const MAX_FILES = 1000;
 export const MAX_FILE_BYTES = 1024 ** 3;
 

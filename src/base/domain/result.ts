@@ -122,7 +122,7 @@ export function stubOf({ result, claims }: StoredResult): ResultStub | undefined
   return claimsOfStub(stub).every((claim) => claims?.includes(claim)) ? stub : undefined;
 }
 
-/** Returns the payloads that belong to a result, and expire with it. */
+/** Returns the claims of the payloads that hold a result's JSON and its files. They expire with the result. */
 export const claimsOfStub = ({ claim, files }: ResultStub = {}): string[] =>
   [claim, files].filter((one) => one !== undefined);
 

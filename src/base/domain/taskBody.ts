@@ -22,7 +22,7 @@ const filesSchema = z.object({
   claims: z.array(z.string().max(255)),
   count,
   bytes: count,
-  /** See `digestOfFiles`. */
+  /** The hash of all files, from `digestOfFiles`. */
   sha256: z.string().max(64),
   /** Only on the wire: see `NEEDS_FILES`. */
   data_claim: z.string().min(1).max(255).nullish(),

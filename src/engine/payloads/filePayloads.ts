@@ -49,7 +49,7 @@ export interface FileLifetime {
   readonly ttlMs: number;
   /** The number of tasks that get the payload, if it is known. The TTL is cut short once all have released it. */
   readonly users?: number | undefined;
-  /** A Redis key whose end is also the end of the payload. */
+  /** A Redis key that the payload depends on. The sweep deletes the payload once that key is gone. */
   readonly follows?: string | undefined;
 }
 

@@ -12,7 +12,7 @@ import { lua } from '../../base/redis/scriptTypes';
  * Each payload of files has one folder in the file store, named like the payload. Redis lists a folder before its first
  * file is written, so that it is also deleted after a crash.
  *
- * A folder is deleted only once its payload is gone. Nothing revives a payload, so a deletion cannot race an extension.
+ * A folder is deleted only once its payload is gone. An expired payload never returns, so a deletion cannot race an extension.
  */
 
 interface FolderEntry {

@@ -184,7 +184,7 @@ export const usableClaims = (headers: Headers): string[] => [
   ...new Set(grantsOf(headers) ?? claimsIn(headers)),
 ];
 
-/** Reads the signed header too, or any sender could release another task's files. */
+/** Returns the file claims that the signed header lists too. Otherwise any sender could release another task's files. */
 export function ownFileClaims({ reference, delivery }: Task): readonly string[] {
   const claims = fileClaimsOf(reference);
   return claims.length > 0

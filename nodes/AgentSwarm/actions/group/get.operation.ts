@@ -42,7 +42,10 @@ const form = {
   options: toolOptions,
 };
 
-/** The released versions have Options only as a tool. Adding them there would count as a change to every such workflow. */
+/**
+ * Before node version 5, Group: Get has Options only as an agent's tool. If those versions got this collection too, n8n
+ * would add an empty `options` to their nodes, and each saved workflow would count as changed.
+ */
 const nodeOptions = shownIf(
   { ...since('hasNewDefaults'), '@tool': [false], output: ['children'] },
   field.options({ includeFiles: resultFilesOption }),

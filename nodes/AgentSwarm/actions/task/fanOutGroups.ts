@@ -107,7 +107,7 @@ interface Planning {
   readonly form: Form;
   /** Whether an empty task list is valid. Its group then has no children, and must not be sent. */
   readonly allowsEmpty: boolean;
-  /** See `readAttachments`. */
+  /** The sizes and hashes of files that were read before, so that they are not read again. */
   readonly knownFiles?: Record<string, FileContent> | undefined;
   /** Returns the error items for the input items of an invalid group, or throws to fail the node. */
   readonly failed: (error: unknown, items: readonly number[]) => INodeExecutionData[];

@@ -79,7 +79,7 @@ export function fileStoreOf(context: FileContext): FileStore {
 const NOT_FOUND = /^(?:(?:BinaryData)?FileNotFound|EntityNotFound|InvalidManager)Error$/;
 const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 
-/** Runs an operation on n8n's storage, and translates its errors. They would reveal file IDs. */
+/** Runs an operation on n8n's storage. Replaces n8n's errors, because their messages contain secret file IDs. */
 export async function inStore<T>(operation: () => Promise<T>): Promise<T> {
   try {
     return await operation();

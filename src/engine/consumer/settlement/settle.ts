@@ -41,7 +41,7 @@ import type { RedisClient } from '../../../base/redis/client';
 import { afterEnd } from '../../tasks/outcomes/afterEnd';
 import type { RecordResult, RetryRequest, TaskStateStore } from '../../tasks/lifecycle/taskState';
 
-/** The cases in which a delivery's message has no further part in its task. */
+/** In these cases the delivery is dropped or requeued, so its task does not take over the message's files. */
 const UNUSED: readonly WithoutRun['kind'][] = ['duplicate', 'superseded', 'canceled'];
 
 interface SettlementOptions {

@@ -49,7 +49,7 @@ export interface JournalContent {
   readonly steps: StepTree;
   /** The values that Remove Duplicates has let through, as digests. They outlast a start at the trigger. */
   readonly admitted: readonly string[];
-  /** The claim of a payload with copies of the steps' files. Each has its ID in the steps as its field. */
+  /** The claim of a payload with copies of the steps' files. The `field` of each copy is the ID of its original. */
   readonly files?: string | undefined;
   readonly isClosed: boolean;
 }

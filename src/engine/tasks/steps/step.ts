@@ -91,7 +91,7 @@ export interface StepFailure {
   readonly status?: number | undefined;
   /** Whether the node calls no service, and its task runner has not failed either. */
   readonly onlyQuotes?: true | undefined;
-  /** Whether it is a service error. Message and status do not always show that, as with an SMTP reply. */
+  /** Whether the failure is a service error. `message` and `status` are not enough to tell, as for an SMTP reply. */
   readonly isOfService?: true | undefined;
   /** Whether the node is Stop and Error. */
   readonly stops?: true | undefined;

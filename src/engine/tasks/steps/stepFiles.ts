@@ -7,7 +7,7 @@ import { deletePayload } from '../../payloads/payloads';
 
 export interface FileAccess {
   readonly store: FileStore;
-  /** Returns the file with this ID, and with the ID as its field. */
+  /** Returns the file with this ID. Its `field` is the ID too, so that a copy can be matched to its steps. */
   open(id: string): FileSource;
 }
 
