@@ -1,42 +1,26 @@
 import { randomUUID } from 'node:crypto';
 
-import { messageOf, RejectedError, ValidationError } from '../../base/core/errors';
+import { RejectedError, ValidationError } from '../../base/core/errors';
 import type { Lineage } from '../../llm/spending/swarmLedger';
-import {
-  GROUP_TTL_MS,
-  type GroupSettings,
-  joinKey,
-  parseMembership,
-} from '../../base/domain/groups';
+import { GROUP_TTL_MS, type GroupSettings, joinKey } from '../../base/domain/groups';
 import { HEADER } from '../../base/domain/names';
 import type { DispatchSettings } from '../../base/domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
-import { prepare, type Prepared, publishSigned } from '../dispatch/sendTask';
+import { prepare, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../../base/messages/encode';
 import type { Outgoing } from '../../base/domain/message';
-import {
-  BrokerAvailability,
-  type CheckingPublisher,
-  KnownExchanges,
-  Window,
-} from '../../base/rabbitmq/bulkPublishing';
-import type { TaskBody } from '../../base/domain/taskBody';
 import { fileClaimsOf } from '../../base/messages/claims';
-import { releaseFiles } from '../payloads/filePayloads';
 import { deletePayload } from '../payloads/payloads';
-import { missingQueueExplainer } from '../queues/startFailures';
-import { Batcher } from '../../base/redis/batcher';
-import { type RedisClient, withClient } from '../../base/redis/client';
+import type { RedisClient } from '../../base/redis/client';
 import { scheduleCheckScript } from '../../base/redis/dueSet';
 import { nonceOf, readGroupRecord } from '../../base/redis/groupRecord';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
 import { GROUP_KEYS } from '../../base/redis/scriptKeys';
-import { signerOf } from '../../base/redis/signingKeys';
 import { titleOf } from '../../base/domain/taskTitle';
 import type { GroupDescription } from './description';
-import { GroupProgress } from './progress';
 import { contentOf } from './matchChildren';
+import { packMessage } from './publishChildren';
 import { hasRoomForData, packData } from './sentData';
 import { indexGroup } from './swarmIndex';
 
@@ -231,106 +215,6 @@ function registeredByAnother(group: string): RejectedError {
   );
 }
 
-export interface PublishedChildren {
-  readonly children: number;
-  /** Children published by this call. */
-  readonly published: number;
-  /** Children that no queue accepted. They count as failed. */
-  readonly failed: number;
-}
-
-/** Error codes that affect only one message. Any other error, such as a missing permission, aborts publishing. */
-const OF_ONE_MESSAGE: ReadonlySet<string> = new Set([
-  'unroutable',
-  'nacked',
-  'too_large',
-  'not_found',
-]);
-/** Number of stored messages read or deleted per Redis command. */
-const PAGE = 200;
-
-/**
- * Publishes the children that have not been published yet. A child that no queue accepts is counted as failed.
- *
- * @param messages the children's messages by index; undefined to read them from Redis
- * @param maxUnconfirmed maximum number of messages awaiting a publisher confirm
- * @throws UnavailableError when a server is unavailable. Calling again publishes the remaining children.
- */
-export async function publishChildren(
-  redis: RedisClient,
-  publisher: CheckingPublisher,
-  group: string,
-  messages: readonly Outgoing[] | undefined,
-  maxUnconfirmed: number,
-): Promise<PublishedChildren> {
-  const { unpublished } = redis.keys.groupKeys(group);
-  const record = await readGroupRecord(redis, group, 'total', 'stopsChildren', 'joinCondition');
-  const result = { children: record.total ?? 0, published: 0, failed: 0 };
-  const closedBy = record.joinCondition?.closed_by;
-  // Publish nothing more in two cases:
-  // - The group timed out, and has already counted the remaining children as unpublished.
-  // - The group closed and canceled its remaining children.
-  if (closedBy === 'deadline' || (closedBy && record.stopsChildren)) return result;
-
-  const progress = new GroupProgress(redis, { limitMs: 0 });
-  const signer = await signerOf(redis).ready();
-  const exchanges = new KnownExchanges(publisher);
-  const broker = new BrokerAvailability();
-  const confirmed = new Batcher<number, void>(async (indexes) => {
-    await redis.ask((client) => client.hdel(unpublished, ...indexes.map(String)));
-    return indexes.map(() => undefined);
-  }, PAGE);
-  const explain = missingQueueExplainer(withClient(redis), publisher.vhost);
-  const publish = async (index: number, message: Outgoing) => {
-    try {
-      await broker.use(() => exchanges.check(message.exchange));
-      await broker.use(() => publishSigned(message, publisher, signer));
-      await confirmed.call(index);
-      result.published += 1;
-    } catch (error) {
-      if (!(error instanceof RejectedError) || !OF_ONE_MESSAGE.has(error.code)) throw error;
-      const why = messageOf(await explain(error));
-      const end = { end: 'unpublished', reason: error.code, message: why } as const;
-      const child = parseMembership(message.headers[HEADER.child]);
-      if (child) await progress.count(child, end);
-      const files = fileClaimsOf(JSON.parse(message.body.toString()) as TaskBody);
-      await releaseFiles(redis, files, message.headers[HEADER.idempotencyKey] as string);
-      result.failed += 1;
-    }
-  };
-
-  const window = new Window(maxUnconfirmed);
-  let failure: Error | undefined;
-  const stored = () => storedMessages(redis, unpublished, result.children);
-  for await (const [index, message] of messages?.entries() ?? stored()) {
-    await window.waitForSpace();
-    if (failure) break;
-    const publishing = publish(index, message).catch((error: unknown) => {
-      failure ??= error as Error;
-    });
-    window.add(message.body.length, publishing);
-  }
-  await window.waitUntilEmpty();
-  if (failure) throw failure;
-  return result;
-}
-
-/** The messages that were not published yet, with their indexes. */
-async function* storedMessages(
-  redis: RedisClient,
-  unpublished: string,
-  total: number,
-): AsyncGenerator<[number, Outgoing]> {
-  for (let from = 0; from < total; from += PAGE) {
-    const length = Math.min(PAGE, total - from);
-    const indexes = Array.from({ length }, (_, at) => String(from + at));
-    const page = await redis.ask((client) => client.hmget(unpublished, ...indexes));
-    for (const [at, packed] of page.entries()) {
-      if (packed != null) yield [from + at, unpackMessage(packed)];
-    }
-  }
-}
-
 const OTHER_OWNERS = {
   workflow: ['another workflow', 'Give the Group ID a prefix that differs between the workflows.'],
   node: ['another Fan Out node', 'Give the Group ID a prefix that differs between the nodes.'],
@@ -390,13 +274,3 @@ const sealGroupScript = luaScript(__dirname, 'sealGroup', {
   args: { writer: lua.text },
   reply: lua.reply<'open' | 'lost'>(),
 });
-
-/** Serialises a message for storage in Redis until it is published. */
-export function packMessage({ body, ...rest }: Outgoing): string {
-  return JSON.stringify({ ...rest, body: body.toString('utf8') });
-}
-
-export function unpackMessage(packed: string): Outgoing {
-  const { body, ...rest } = JSON.parse(packed) as Omit<Outgoing, 'body'> & { body: string };
-  return { ...rest, body: Buffer.from(body) };
-}

@@ -23,18 +23,12 @@ import { isBlank, textIn } from '../../base/core/values/text';
 import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
 import { withClient, type WithRedis } from '../../base/redis/client';
 import { passedOn, type PassOn } from '../../base/messages/grants';
-import {
-  type ChildRequest,
-  findJoinKey,
-  publishChildren,
-  type PublishedChildren,
-  readChild,
-  register,
-} from './children';
+import { type ChildRequest, findJoinKey, readChild, register } from './children';
 import { installationId } from './continuation';
 import { describeGroup, type GroupSource } from './description';
 import { matchChildren, type Positions } from './matchChildren';
 import { delegate, type Parent, readParentTask, tenantMark } from './parent';
+import { publishChildren, type PublishedChildren } from './publishChildren';
 
 /*
  * A fan-out sends tasks (the children) as a group. The group has three states in Redis:
