@@ -22,7 +22,7 @@ export const LEVELS = {
     ['dispatch'],
     ['groups'],
     ['tasks'],
-    ['deadLetters', 'metering'],
+    ['deadLetters', 'metering', 'reruns'],
     ['consumer'],
     ['preview'],
   ],

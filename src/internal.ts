@@ -192,15 +192,26 @@ export { awaitGroup } from './engine/groups/awaitGroup';
 export type { ChildRequest } from './engine/groups/children';
 export { takeGroup } from './engine/groups/continuation';
 export { isSentFor } from './engine/groups/matchChildren';
-export { checkFanOut, fanOut, type FanOutWork, groupIdIn } from './engine/groups/fanOut';
+export {
+  checkFanOut,
+  fanOut,
+  type FanOutWork,
+  foreseeGroup,
+  groupIdIn,
+} from './engine/groups/fanOut';
 export { FullWorker } from './engine/groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './engine/groups/get';
 export { handOff, type HandOffWork } from './engine/groups/handOff';
 export { tenantMark } from './engine/groups/parent';
+export type { TakenResult } from './engine/groups/progress';
 export { readSentData } from './engine/groups/sentData';
 export type { Holder } from './engine/groups/slotDeadlock';
 export { checkWakeUp, type HostTimer, planWakeUp } from './engine/groups/suspension';
 export { RENEW_WAITER_MS, type SlotRequest, Waiters } from './engine/groups/waiters';
+export { continueList, type OwnerState, type RunName } from './engine/reruns/continueList';
+export { recordOutput, recordRetry, recordRunEnd } from './engine/reruns/runEnd';
+export type { RunOwner } from './engine/reruns/runLog';
+export { canonicalize } from 'json-canonicalize';
 export {
   BUDGET_EXHAUSTED,
   BUDGET_FIELDS,
@@ -281,6 +292,7 @@ export {
   type PastAttempts,
   readPastAttempts,
   recordStart,
+  forgetWorker,
 } from './engine/tasks/execution/attemptStart';
 export {
   decryptJournal,

@@ -57,6 +57,7 @@ import { ExecutionMeter } from '../lib/metering/executionMeter';
 import { startMetering } from '../lib/metering/meterExecution';
 import { graphOf } from '../lib/n8nInternals/runData/nodeRuns';
 import { startAttempt } from '../lib/steps/startAttempt';
+import { readOwnVersion } from '../lib/workerCheck/workerVersion';
 import { redisOfExecution } from './executionRedis';
 import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
@@ -303,8 +304,13 @@ async function follow(
   const options = readTimeouts(context);
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
   const taskTimeoutMs = readTaskTimeoutMs(context);
-  const settings = await redis;
+  const hasChild = items.some(({ json }) => (json as Partial<DeliveryItem>).swarm?.group);
+  const [settings, worker] = await Promise.all([
+    redis,
+    hasChild ? readOwnVersion(context) : undefined,
+  ]);
   return await followExecution(withRedisOf(settings), tokens, {
+    worker,
     execution: context.getExecutionId(),
     leaseMs: toMs(leaseSeconds, 1000) ?? DEFAULTS.leaseMs,
     taskTimeoutMs,

@@ -41,7 +41,7 @@ export interface EndedChild {
   readonly verdict: ChildVerdict;
 }
 
-export interface EndedGroup {
+export interface EndedGroup extends Pick<SentGroup, 'id' | 'items'> {
   readonly children: readonly EndedChild[];
   readonly hasParentTask: boolean;
   /** Whether Continue When asks for all children. */
@@ -87,6 +87,7 @@ export async function collect(
   const loaded = await withFiles(context, withRedis, results, group.closed_by);
   const needsFiles = includesFiles(context);
   return {
+    ...{ id, items },
     children: loaded.map(({ report: { output, ...result }, files }) => {
       const position = positions[result.index] ?? result.index;
       const from = isSame ? sourceOf(position, items) : representatives(context, peers);

@@ -12,7 +12,7 @@ import { swarmCredentials } from '../lib/forms/credentials';
 import { field, propertiesOf, shownIf } from '../lib/forms/fields';
 import { includeFilesField } from '../lib/forms/fileOptions';
 import { parallelOutputField } from '../lib/forms/parallelOutput';
-import { before, CURRENT_VERSION, since, versionsWith } from '../lib/forms/versions';
+import { before, CURRENT_VERSION, defaultsOf, since, versionsWith } from '../lib/forms/versions';
 import { RESUME_PATH } from '../lib/n8nInternals/resuming/resume';
 
 const {
@@ -66,6 +66,11 @@ const shownForm = {
   repeatNotice: field.notice(REPEATS, '', { show: before('hasShortForms') }),
   options: field.options({
     ...contentOptions,
+    continueRuns: field.flag(
+      'Continue Earlier Runs',
+      'Whether a manual or scheduled run takes the results of the last day that have not reached a successful execution, if the row and the worker are unchanged. It also fails instead of overlapping with a run of the same rows. Turn it off if a row is only an ID whose data may have changed.',
+      { ...defaultsOf('continueRuns'), noDataExpression: true, addedIn: 'hasGroupedForm' },
+    ),
     deadlineMinutes: {
       ...deadlineMinutes,
       description:

@@ -11,16 +11,18 @@ import {
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { OperationContext } from '../AgentSwarm/operation';
 import { followResumed } from '../lib/executions/executionEnd';
+import { followListRuns } from '../lib/executions/listRunEnds';
 import { watchPaidNodes } from '../lib/executions/unmetered/watch';
 import { outputsRows } from '../lib/forms/parallelOutput';
 import { continueMetering } from '../lib/metering/continueMetering';
 import { checkNode } from '../lib/n8nInternals/checks';
-import { readCallChain } from '../lib/n8nInternals/otherExecutions/callChain';
+import { type ChainLink, readCallChain } from '../lib/n8nInternals/otherExecutions/callChain';
 import { refuseEngine2 } from '../lib/n8nInternals/runningExecution/engine';
 import { isTest } from '../lib/n8nInternals/runningExecution/execution';
 import { awaitsResponse } from './callers';
 import { collect } from './collect';
 import { form } from './description';
+import { continueEarlierRuns, recordReceived, showTaken } from './earlierRuns';
 import { checkTest, requireWorker, showWarnings } from './editorTest';
 import { failedItems } from './failures';
 import { checkResults } from './nextNodes';
@@ -57,6 +59,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   followResumed(context, () => requireRedis(context));
   await continueMetering(context, () => redisSettings(context));
   await watchPaidNodes(context);
+  await followListRuns(context);
   if (renewsFailure(context)) return [[], []];
   const isResumed = wasSuspended(context);
   if (await staysSuspended(context)) return noItems();
@@ -66,18 +69,24 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   let inPlace: InPlace | undefined;
   try {
     inPlace = await prepareInPlace(context, chain, guard);
-    return await sendAndCollect(context, guard, inPlace, { isResumed, hasCaller });
+    return await sendAndCollect(context, guard, inPlace, { chain, isResumed, hasCaller });
   } finally {
     inPlace?.release();
     guard.close();
   }
 }
 
+interface Situation {
+  readonly chain: readonly ChainLink[];
+  readonly isResumed: boolean;
+  readonly hasCaller: boolean;
+}
+
 async function sendAndCollect(
   context: IExecuteFunctions,
   guard: StopGuard,
   inPlace: InPlace | undefined,
-  { isResumed, hasCaller }: Record<'isResumed' | 'hasCaller', boolean>,
+  { chain, isResumed, hasCaller }: Situation,
 ): Promise<INodeExecutionData[][]> {
   const run = new OperationContext(context, form);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
@@ -93,8 +102,10 @@ async function sendAndCollect(
     await checkTest(context, withoutItems(planned));
   }
   showWarnings(context);
+  const continued = await continueEarlierRuns(context, planned, { chain, isResumed });
+  const taken = showTaken(context);
   const send = sender(context, { guard, hasCaller, matchesRows: outputsRows(context.getNode()) });
-  const parts = await mapGroups(planned, failed, async (group) => ({ sent: await send(group) }));
+  const parts = await mapGroups(continued, failed, async (group) => ({ sent: await send(group) }));
   const groups = parts.flatMap<GroupOrItems<SentGroup>>((part) =>
     Array.isArray(part) ? [part] : part.sent,
   );
@@ -103,13 +114,14 @@ async function sendAndCollect(
   await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
   if (!plans) {
-    await showRunning(context, sent);
+    await showRunning(context, sent, taken);
     return noItems();
   }
   if ([...plans.values()].some(({ isAbandoned }) => isAbandoned)) throw guard.abandoned();
   const ended = await mapGroups(groups, failed, (group: SentGroup) =>
     collect(run, group, plans.get(group)),
   );
+  await recordReceived(context, withoutItems(ended));
   showSummary(context, withoutItems(ended));
   const outputs = outputsOf(context, ended);
   const data = withoutItems(planned).flatMap(({ children }) => children.map((child) => child.data));

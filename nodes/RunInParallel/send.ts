@@ -1,10 +1,9 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type ChildRequest, fanOut, publisherOf, sha256 } from '../../src/internal';
-import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
-import { nameOfExecution, callSiteOf } from '../lib/executions/origin';
 import { readBrokerSettings } from '../lib/forms/credentials';
+import { type ContinuedGroup, originOf, placeOf } from './earlierRuns';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 
@@ -22,18 +21,16 @@ interface Sending {
 export function sender(
   context: IExecuteFunctions,
   { guard, hasCaller, matchesRows }: Sending,
-): (group: PlannedGroup) => Promise<SentGroup[]> {
-  const callSite = callSiteOf(context);
-  // Derive the IDs of task groups from the execution rather than from its trigger event, so that a resumed execution
-  // computes the same IDs and finds the groups that it has already sent.
-  const origin = nameOfExecution(context);
+): (group: ContinuedGroup) => Promise<SentGroup[]> {
+  const origin = originOf(context);
 
   /** @param wanted the positions of the requests to send */
   async function send(
-    { items, nth, peers, work, children }: PlannedGroup,
+    planned: ContinuedGroup,
     wanted: readonly number[],
     part: number,
   ): Promise<SentGroup> {
+    const { items, peers, work, children, taken } = planned;
     const requests = wanted.map((position) => children[position] as ChildRequest);
     const content = requests.map(({ traceparent: _ofAttempt, ...request }) => ({
       ...request,
@@ -56,12 +53,13 @@ export function sender(
         request: (index) => requests[index] as ChildRequest,
         publisher,
         origin,
-        place: `${callSite} ${nth}${part === 0 ? '' : ` ${part}`}`,
+        place: `${placeOf(context, planned)}${part === 0 ? '' : ` ${part}`}`,
       },
       {
         installation: context.getInstanceId(),
         asked,
         keepsData,
+        taken: part === 0 ? taken : taken && new Map(),
         matchesChildren: matchesRows,
         hasCaller,
         registered: (group) => guard.add(group, isRetried),

@@ -173,6 +173,7 @@ export const NEW_DEFAULTS = {
     earlier: '={{ $json.claim ?? $json.ref }}',
     now: '={{ $json.claim ?? $json.swarm?.ref ?? $json.ref }}',
   },
+  continueRuns: { earlier: false, now: true },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
   includeFiles: { earlier: false, now: true },
   itemShape: { earlier: 'task', now: 'item' },

@@ -1,5 +1,7 @@
 import { callerNotes, notesIn } from '../executions/errors/notes';
 import type * as ErrorWatch from '../executions/errors/watch';
+import type * as ListRuns from '../executions/listRunEnds';
+import { listRunsIn } from '../executions/listRunNotes';
 import { followingPlanIn } from '../executions/meteringPlan';
 import type * as Skipping from '../executions/skipErrorWorkflow';
 import { isTaskTrigger } from '../n8nInternals/access/triggerType';
@@ -11,20 +13,22 @@ import { callerMeters } from '../metering/callerMeters';
 /* eslint-disable @typescript-eslint/no-require-imports -- `import()` would keep the old code after an update */
 const adoption = () => require('../metering/adoptExecution') as typeof Adoption;
 const errorWatch = () => require('../executions/errors/watch') as typeof ErrorWatch;
+const listRuns = () => require('../executions/listRunEnds') as typeof ListRuns;
 const steps = () => require('../steps/followAttempt') as typeof Steps;
 const skipping = () => require('../executions/skipErrorWorkflow') as typeof Skipping;
 /* eslint-enable @typescript-eslint/no-require-imports */
 
 /**
  * Makes metering, the reading of errors and the journal follow a task into its sub-workflows, and into its resumed and
- * manually retried executions. Every n8n process calls this at startup, so the engine is loaded only once an execution
- * belongs to a task.
+ * manually retried executions. Also follows an execution that has run a list until it ends. Every n8n process calls this
+ * at startup, so the engine is loaded only once an execution needs it.
  */
 export function followTasks(): void {
   onExecutionStart(({ caller, flow, failedCall, beforeFirstNode }) => {
     const inherited = caller && callerMeters.get(caller);
     const plan = inherited?.plan ?? followingPlanIn(flow);
     const notes = (caller && callerNotes.get(caller)) ?? notesIn(flow);
+    if (listRunsIn(flow).length > 0) beforeFirstNode(listRuns().followListRuns);
     if (!plan && !notes) return;
     if (notes && failedCall) errorWatch().noteFailedCall(notes, failedCall);
     if (plan && failedCall) adoption().failWithCallee(failedCall);

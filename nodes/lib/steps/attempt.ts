@@ -3,10 +3,13 @@ import type { IExecuteFunctions, INode } from 'n8n-workflow';
 import {
   describeReason,
   dropDependent,
+  forgetWorker,
   type Journal,
   type LiveToken,
   type NodeOutcome,
+  REPORT_WAIT_MS,
   reportOutcomeWithRetry,
+  retryWhileUnavailable,
   START_OVER,
   type StartReason,
   type Step,
@@ -62,6 +65,12 @@ export class Attempt {
   /** Whether a finished write must not be repeated, even after a crash or an edit. */
   get protectsWrites(): boolean {
     return this.journal.head.rule === 'last_write';
+  }
+
+  /** Keeps a later run of the task's list from taking this attempt's result for one of the current worker. */
+  async forgetWorker(): Promise<void> {
+    const forget = () => this.withRedis((redis) => forgetWorker(redis, this.token));
+    await retryWhileUnavailable(forget, { limitMs: REPORT_WAIT_MS });
   }
 
   /** Returns undefined if the journal was too full for the step's result. */

@@ -56,8 +56,10 @@ async function enter(context: IExecuteFunctions, caller: Caller): Promise<void> 
       conflict,
       reason = 'other_version',
       orphans,
+      keepsEdited,
     } = new Review(steps, step.id, scope.workflow, attempt.protectsWrites).run();
     if (conflict) throw await attempt.refuse(context, conflict, reason);
+    if (keepsEdited) await attempt.forgetWorker();
     attempt.orphans.push(...orphans);
     dropDoubtfulRequests(steps);
   }

@@ -33,6 +33,8 @@ export interface Verdict {
   /** The finished write that would have to run again. */
   conflict?: Step;
   readonly orphans: Step[];
+  /** Whether the output of a node is kept although the node has been edited or removed. */
+  keepsEdited?: true;
 }
 
 const READS_ATTEMPT = /swarm\W{1,4}(?:last_)?attempt\b/;
@@ -108,6 +110,7 @@ export class Review {
         (node && step.use === 'fixed' && this.changesItems(step, node, isFirstRun))
       )
         return this.restartAt(step, 'other_version');
+      if (step.use === 'fixed') verdict.keepsEdited = true;
       if (step.use !== 'keep' && step.use !== 'check') continue;
       verdict.reason ??= 'other_version';
       dropDependent(tree, step.id);

@@ -89,6 +89,7 @@ async function startLaterAttempt(
   const { steps, earlier, conflict, reason = plan.start.reason } = plan;
   const attempt = openAttempt(context, options, { rule, isContinued, past, plan });
   if (conflict) throw await attempt.refuse(context, conflict, reason);
+  if (plan.keepsEdited) await attempt.forgetWorker();
 
   const start = record(context, attempt) ? plan.start : atTrigger('missing_internal');
   const [instance, execution] = [context.getInstanceId(), context.getExecutionId()];

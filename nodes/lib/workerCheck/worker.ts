@@ -120,10 +120,11 @@ export function changedNodes(one: Worker, other: Worker): string[] {
   return [...labels].filter((label) => !isDeepStrictEqual(before.get(label), after.get(label)));
 }
 
-function definitionsOf(worker: Worker): Map<string, unknown> {
+/** Returns what decides the behaviour of each node of a worker, by its label. */
+export function definitionsOf(worker: Worker, adapt = (node: INode) => node): Map<string, unknown> {
   const entries = partsOf(worker).flatMap(({ workflow, start, nodes, label }) =>
     [...workflow.nodes.filter(({ name }) => name === start), ...nodes].map(
-      (node) => [label(node), definitionOf(workflow, node)] as const,
+      (node) => [label(node), definitionOf(workflow, adapt(node))] as const,
     ),
   );
   return new Map(entries);

@@ -96,6 +96,11 @@ const stubSchema = z.object({
   /** The result itself, if it is small enough to store inline. */
   value: z.custom<Json>().optional(),
   omitted: z.string().optional(),
+  /**
+   * The result is stored in this field of a group's `results` hash. It comes with `omitted: expired`, which applies once
+   * the group is gone, and is all that releases before 1.4.0 read.
+   */
+  inGroup: z.object({ group: z.string(), nonce: z.string(), field: z.string() }).optional(),
 });
 
 export type ResultStub = z.infer<typeof stubSchema>;
@@ -105,6 +110,10 @@ export const toStub = (stub: ResultStub): Json => ({ [STUB_KEY]: stub });
 export const omitted = (reason: OmissionReason): StoredResult => ({
   result: toStub({ omitted: reason }),
 });
+
+/** Returns a stub that stands for a result which a group holds. */
+export const keptInGroup = (inGroup: NonNullable<ResultStub['inGroup']>): Json =>
+  toStub({ omitted: 'expired', inGroup });
 
 /**
  * Whether a value has the key that marks a result placeholder (`ResultStub`). A user's result with that key must be

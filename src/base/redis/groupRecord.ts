@@ -62,6 +62,10 @@ const FIELDS = {
   stopsChildren: flag('stop'),
   closedAt: number('closed'),
   canceledAt: number('canceled_at'),
+  /** A later run of the group's list may take its results: see `engine/reruns`. */
+  isContinuable: flag('continuable'),
+  /** Nobody will collect the results, and the group expires when its last child has ended: see `shared/drain.lua`. */
+  isDraining: flag('draining'),
   /** The task or execution that started the group was stopped. May be set before the group is registered. */
   isAbandoned: flag('abandoned'),
 

@@ -275,14 +275,14 @@ export class Keys {
       /**
        * Each `RegisteredChild` (JSON). Also `tasks:<index>` (see `admitChild.lua`), `usage:<index>` (see
        * `addNestedUsage.lua`), `marks:<n>` (see `shared/marks.lua`), and `replaying:<index>` and `replayed:<index>`
-       * (see `shared/replays.lua`).
+       * (see `shared/replays.lua`), and `late:<index>` (see `endChild.lua`).
        */
       children: `${base}:children`,
       /** The messages that have not been published yet. */
       unpublished: `${base}:unpublished`,
       /** Each `ChildCompletion` (JSON), prefixed with `!` if the child ended after the group had closed. */
       completions: `${base}:completions`,
-      /** Each child's result (JSON). Also `data:<index>` (see `groups/sentData.ts`). */
+      /** Each child's result (JSON). Also `data:<index>` (see `groups/sentData.ts`) and `late:<index>`. */
       results: `${base}:results`,
     };
   }
@@ -291,6 +291,9 @@ export class Keys {
   group(id: string): readonly string[] {
     return Object.values(this.groupKeys(id));
   }
+
+  /** Hash: the runs of a list that a later run may continue. See `reruns/runLog.ts`. */
+  readonly listRuns = (list: string) => `${this.base}:{list|${list}}:runs`;
 
   /** The keys of every rate limit script. `shared/window.lua` describes their contents. */
   rateLimitKeys(name: string) {

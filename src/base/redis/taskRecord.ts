@@ -128,6 +128,11 @@ const FIELDS = {
   beganAt: number('began'),
   /** Where the latest attempt started. Unset for a first attempt, and if every attempt starts at the trigger. */
   start: json<StartingPoint>('start'),
+  /**
+   * Identifies the version of the worker that runs a child task, so that a later run of its list can take the result.
+   * Unset if the result may stem from several versions.
+   */
+  worker: text('worker'),
   /** Key of the task's journal of steps, while it has one. */
   journalKey: text('steps'),
   /** The task was sent by a replay. */

@@ -7,6 +7,7 @@ import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
 import { GROUP_KEYS } from '../../base/redis/scriptKeys';
 import { installationId } from './continuation';
+import { expireResults } from './results';
 
 /** A group that has been halted, so that none of its queued children will start. */
 export interface HaltedGroup {
@@ -39,7 +40,8 @@ export async function haltGroup(
   const groupKeys = keys.groupKeys(group);
   const reply = await cancelGroupScript.run(redis, groupKeys, { isAbandoned });
   if (reply.length === 0) return undefined;
-  const [wasOpen, total, writer, queueId, join] = reply;
+  const [wasOpen, total, writer, queueId, join, isDrained] = reply;
+  if (isDrained) await expireResults(redis, group);
   const key = joinKey({ group, nonce: nonceOf(writer) });
   const hasJoin = !queueId.startsWith(installationId(''));
   return {
@@ -86,6 +88,7 @@ type Reply =
       writer: string,
       queueId: string,
       join: 'due' | 'sent' | 'ended',
+      isDrained: 0 | 1,
     ];
 
 const cancelGroupScript = luaScript(__dirname, 'cancelGroup', {

@@ -1,9 +1,14 @@
 import { randomUUID } from 'node:crypto';
 
+import { chunksOf } from '../../base/core/chunks';
 import { RejectedError, ValidationError } from '../../base/core/errors';
 import type { Lineage } from '../../llm/spending/swarmLedger';
-import { GROUP_TTL_MS, type GroupSettings, joinKey } from '../../base/domain/groups';
-import { HEADER } from '../../base/domain/names';
+import {
+  GROUP_TTL_MS,
+  type GroupName,
+  type GroupSettings,
+  joinKey,
+} from '../../base/domain/groups';
 import type { DispatchSettings } from '../../base/domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
 import { prepare, type Prepared } from '../dispatch/sendTask';
@@ -20,6 +25,7 @@ import { GROUP_KEYS } from '../../base/redis/scriptKeys';
 import { titleOf } from '../../base/domain/taskTitle';
 import type { GroupDescription } from './description';
 import { contentOf } from './matchChildren';
+import { FINGERPRINT_DIGITS, type TakenResult } from './progress';
 import { packMessage } from './publishChildren';
 import { hasRoomForData, packData } from './sentData';
 import { indexGroup } from './swarmIndex';
@@ -45,8 +51,10 @@ export interface RegisteredChild {
   readonly queue?: string | undefined;
   /** An excerpt of the child's input. It must be hidden from dashboard users with the viewer role. */
   readonly title?: string | undefined;
-  /** See `matchChildren.ts`. Only set if a retry of the parent task would find the group. */
+  /** See `matchChildren.ts`. Only set if a retry of the parent task or a later run of the list would find the group. */
   readonly content?: string | undefined;
+  /** The start of the task's fingerprint, which an edited replay does not have. Only set for a later run of the list. */
+  readonly fingerprint?: string | undefined;
 }
 
 /** Validates a child's request. @throws ValidationError naming the child's index and the invalid field */
@@ -78,7 +86,7 @@ export async function findJoinKey(redis: RedisClient, group: string): Promise<st
 /**
  * Registers a group and all of its children in Redis. Repeating the call for the same fan-out changes nothing.
  *
- * @returns the children's messages, or undefined if the group already existed
+ * @returns the messages of the children that have to run, by index, or undefined if the group already existed
  * @throws ValidationError if another fan-out is using the group ID. An ID is in use until the group's join task ends.
  */
 export async function register(
@@ -96,13 +104,15 @@ export async function register(
     readonly children: readonly Child[];
     readonly lineage?: Lineage;
     readonly about?: GroupDescription;
-    /** Whether to keep the children's data for a retry of the parent task: see `sentData.ts`. */
+    /** Whether to keep the children's data: see `sentData.ts`. */
     readonly keepsData?: boolean | undefined;
+    /** Set if a later run may continue the list: the results of earlier runs, by the index of the child that takes each. */
+    readonly taken?: ReadonlyMap<number, TakenResult> | undefined;
     /** Stores the children's files. It is not called for a group that exists already. */
     withFiles?(children: readonly Child[]): Promise<readonly Child[]>;
     message(child: Child, nonce: string): Promise<Outgoing>;
   },
-): Promise<Outgoing[] | undefined> {
+): Promise<Map<number, Outgoing> | undefined> {
   const { group, origin = 'event', place = '', queueId, settings, join, children, message } = work;
   const keys = redis.keys.groupKeys(group);
   const { deadlineMs, deduplicationMs, joinWhen, atLeast } = settings;
@@ -135,6 +145,7 @@ export async function register(
     mayBeFormer: origin !== 'event' && origin.formerName !== undefined,
     place,
     site: work.site,
+    isContinuable: work.taken !== undefined,
     lineage: work.lineage && JSON.stringify(work.lineage),
     about: work.about && JSON.stringify(work.about),
   });
@@ -143,24 +154,32 @@ export async function register(
   if (state !== 'opening') throw groupOfAnother(group, state);
   if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
   const keepsData = work.keepsData && (await hasRoomForData(redis, children));
-  const ready = (await work.withFiles?.(children)) ?? children;
-  const messages: Outgoing[] = [];
-  for (let from = 0; from < children.length; from += CHUNK) {
-    const added = await Promise.all(
-      ready.slice(from, from + CHUNK).map(async (child) => {
-        const sent = await message(child, nonce);
-        messages[child.index] = sent;
-        return {
-          index: child.index,
-          registered: JSON.stringify({
-            ...registered(child, sent, work.about),
-            content: work.keepsData ? contentOf(child) : undefined,
-          } satisfies RegisteredChild),
-          message: packMessage(sent),
-          data: keepsData ? packData(child, sent) : undefined,
-        };
-      }),
-    );
+  const { taken } = work;
+  const wanted = children.filter(({ index }) => !taken?.has(index));
+  const ready = (await work.withFiles?.(wanted)) ?? wanted;
+  const withFiles = new Map(ready.map((child) => [child.index, child]));
+  const messages = new Map<number, Outgoing>();
+  const entryOf = async (given: Child) => {
+    const { index } = given;
+    const [child, earlier] = [withFiles.get(index) ?? given, taken?.get(index)];
+    const sent = earlier ? undefined : await message(child, nonce);
+    return {
+      sent,
+      index,
+      registered: JSON.stringify({
+        ...registered(child, childKey({ group, nonce }, index), work.about),
+        content: work.keepsData || taken ? contentOf(child) : undefined,
+        fingerprint: taken && child.fingerprint.slice(0, FINGERPRINT_DIGITS),
+      } satisfies RegisteredChild),
+      message: sent && packMessage(sent),
+      data: keepsData ? packData(child, sent) : undefined,
+      completion: earlier && JSON.stringify(earlier.completion),
+      result: earlier?.result === undefined ? undefined : JSON.stringify(earlier.result),
+    };
+  };
+  for (const chunk of chunksOf(children, CHUNK)) {
+    const added = await Promise.all(chunk.map(entryOf));
+    for (const { index, sent } of added) if (sent) messages.set(index, sent);
     const reply = await addChildrenScript.run(redis, keys, { writer, children: added });
     if (reply === 'lost') return await lostGroup(redis, group, ready);
   }
@@ -168,14 +187,18 @@ export async function register(
   return sealed === 'lost' ? await lostGroup(redis, group, ready) : messages;
 }
 
+/** Returns a child's idempotency key. It includes the index, so that identical children are not deduplicated. */
+export const childKey = ({ group, nonce }: GroupName, index: number): string =>
+  `child-${group}-${nonce}-${index}`;
+
 function registered(
   { request }: Child,
-  { headers }: Outgoing,
+  key: string,
   about: GroupDescription | undefined,
 ): RegisteredChild {
   const { task_id, intent, ref, data } = request.reference;
   return {
-    ...{ task_id, key: headers[HEADER.idempotencyKey] as string, intent, ref },
+    ...{ task_id, key, intent, ref },
     queue: request.exchange === '' ? request.routingKey : undefined,
     title: about?.hasTitles ? titleOf(data) : undefined,
   };
@@ -249,6 +272,7 @@ const openGroupScript = luaScript(__dirname, 'openGroup', {
     mayBeFormer: lua.flag,
     place: lua.text,
     site: lua.optional(lua.text),
+    isContinuable: lua.flag,
     lineage: lua.optional(lua.text),
     about: lua.optional(lua.text),
   },
@@ -262,8 +286,10 @@ const addChildrenScript = luaScript(__dirname, 'addChildren', {
     children: lua.list({
       index: lua.numeral,
       registered: lua.text,
-      message: lua.text,
+      message: lua.optional(lua.text),
       data: lua.optional(lua.text),
+      completion: lua.optional(lua.text),
+      result: lua.optional(lua.text),
     }),
   },
   reply: lua.reply<'opening' | 'lost'>(),

@@ -23,11 +23,12 @@ import { isBlank, textIn } from '../../base/core/values/text';
 import type { CheckingPublisher } from '../../base/rabbitmq/bulkPublishing';
 import { withClient, type WithRedis } from '../../base/redis/client';
 import { passedOn, type PassOn } from '../../base/messages/grants';
-import { type ChildRequest, findJoinKey, readChild, register } from './children';
+import { childKey, type ChildRequest, findJoinKey, readChild, register } from './children';
 import { installationId } from './continuation';
 import { describeGroup, type GroupSource } from './description';
-import { matchChildren, type Positions } from './matchChildren';
+import { contentOf, matchChildren, type Positions } from './matchChildren';
 import { delegate, type Parent, readParentTask, tenantMark } from './parent';
+import type { TakenResult } from './progress';
 import { publishChildren, type PublishedChildren } from './publishChildren';
 
 /*
@@ -114,6 +115,8 @@ export interface Continuation {
   readonly asked: readonly string[];
   /** Whether a retry of the parent task would find this group, and then needs the data of its children. */
   readonly keepsData?: boolean;
+  /** Set if a later run may continue the list: the results that `continueList` has taken, by child index. */
+  readonly taken?: ReadonlyMap<number, TakenResult> | undefined;
   /** Whether to report `FannedOut.positions`. */
   readonly matchesChildren?: boolean;
   /** Whether a chat or HTTP request waits for the execution's response. */
@@ -190,19 +193,15 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       asked: continuation?.asked,
       failsIfHeld: (settings.ifHeld === 'fail_if_awaited' && isAwaited) || undefined,
     };
-    // The children's results must outlive this group by at least `deadlineMs`. An execution that sent several groups
-    // may wait that long for the other groups before it reads the results.
-    const keptMs = parent ? KEPT_MS : settings.deadlineMs + DAY_MS;
+    const keptMs = keptMsOf(work, settings);
     // Link the group to its parent before registering it. Otherwise canceling the parent could miss the group.
     if (parent) await delegate(redis, parent, '', group);
     const starter = parent ?? work.rootExecution ?? randomUUID();
+    const about = await describeGroup(redis, work.source ?? {}, parent, children);
     const messages = await register(redis, {
       group,
       lineage: await startLineage(redis, starter, work.swarmLimit, settings.deadlineMs),
-      about: {
-        ...(await describeGroup(redis, work.source ?? {}, parent, children)),
-        tenant: joinTenant,
-      },
+      about: { ...about, tenant: joinTenant },
       origin: parent ? 'event' : origin,
       place: work.place,
       site: work.site && JSON.stringify({ ...work.site, plan: work.groupId && planOf(children) }),
@@ -210,12 +209,12 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       settings: continuation ? { ...settings, deduplicationMs: keptMs } : settings,
       join,
       children,
-      keepsData: continuation?.keepsData,
+      keepsData: continuation?.keepsData || (continuation?.taken && about.hasTitles),
+      taken: continuation?.taken,
       withFiles: (all) => withStoredFiles(redis, all, dispatchSettings),
       message(child, nonce) {
         const { index } = child;
-        // The key includes the index, so that children with identical content are not deduplicated.
-        const key = `child-${group}-${nonce}-${index}`;
+        const key = childKey({ group, nonce }, index);
         const childMembership = { group, nonce, index, depth };
         const mark = tenantMark(inherited, child.request.reference.tenant, child.request.exchange);
         return buildMessage(
@@ -247,6 +246,38 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         : undefined;
     return { group_id: group, ...published, known: !messages, ...(positions && { positions }) };
   });
+}
+
+/**
+ * Returns how long the results of an awaited group are kept after its execution has collected them, in ms. An execution
+ * that sent several groups may wait for the others until their deadline before it reads the results.
+ */
+const keptMsOf = ({ parent }: FanOutRequest, { deadlineMs }: GroupSettings): number =>
+  parent ? KEPT_MS : deadlineMs + DAY_MS;
+
+/** A group that an execution is about to send and wait for. */
+export interface ForeseenGroup {
+  readonly group: string;
+  /** The `contentOf` of each child. */
+  readonly rows: readonly string[];
+  /** For how long the execution may still read the group's results, in ms. */
+  readonly lifetimeMs: number;
+}
+
+/**
+ * Describes the group that `fanOut` would register for a waiting execution. Stores and sends nothing.
+ *
+ * @throws like `fanOut`
+ */
+export async function foreseeGroup(
+  work: Omit<FanOutWork, 'publisher'> & { readonly origin: Origin },
+): Promise<ForeseenGroup> {
+  const { parent } = work;
+  const { settings, readChildren } = readFanOut(work);
+  const parentTask = parent && (await work.withRedis((redis) => readParentTask(redis, parent)));
+  const group = groupIdOf(work, parentTask?.since, work.origin);
+  const lifetimeMs = settings.deadlineMs + keptMsOf(work, settings);
+  return { group, rows: readChildren(group).map(contentOf), lifetimeMs };
 }
 
 /** The part of `FanOutWork` that can be validated without RabbitMQ or Redis. */
@@ -326,7 +357,7 @@ const planOf = (children: readonly Prepared[]): string =>
   sha256(children.map(({ request, fingerprint }) => `${request.routingKey} ${fingerprint}`).join());
 
 function groupIdOf(
-  { parent, place: callSite, groupId }: FanOutWork,
+  { parent, place: callSite, groupId }: Pick<FanOutWork, 'parent' | 'place' | 'groupId'>,
   since: string | undefined,
   origin: Origin,
 ): string {

@@ -43,6 +43,8 @@ export interface ChildReport extends ResultReport {
   readonly message?: string | undefined;
   /** Set if the result is the output of the last node: `items`, or `no_items` if there is none because that was empty. */
   readonly output?: 'items' | 'no_items';
+  /** Set if the task did not run, because its result was taken from this earlier execution. `key` is of its task there. */
+  readonly reused_from?: string;
   /** What failed in the child, and in the tasks that continued its work, without keeping them from being done. */
   readonly failed_steps?: readonly FailedStep[];
   /** The child's LLM usage at the time it ended. Absent if it made no LLM request. */
@@ -174,10 +176,10 @@ export function unknownGroup(id: string): ValidationError {
 /** @param ended a `ChildCompletion` as JSON, prefixed with `!` if the child ended after the group had closed */
 function parseEnd(
   ended: string | null | undefined,
-): Pick<ChildReport, 'state' | 'late' | 'reason' | 'message' | 'claims' | 'usage' | 'output'> {
+): Pick<ChildReport, 'state'> & Partial<ChildReport> {
   if (ended == null) return { state: 'open' };
   const late = ended.startsWith('!');
-  const { end, reason, message, claims, usage, source, isEmpty } = JSON.parse(
+  const { end, reason, message, claims, usage, source, isEmpty, takenFrom } = JSON.parse(
     late ? ended.slice(1) : ended,
   ) as ChildCompletion;
   return {
@@ -188,5 +190,6 @@ function parseEnd(
     ...(claims && { claims }),
     ...(usage && { usage }),
     ...(source === 'automatic' && { output: isEmpty ? 'no_items' : 'items' }),
+    ...(takenFrom && { key: takenFrom.key, reused_from: takenFrom.execution }),
   };
 }

@@ -1,6 +1,7 @@
 import { chunksOf } from '../../base/core/chunks';
 import { getOrInsert } from '../../base/core/maps';
 import { sha256 } from '../../base/core/sha256';
+import { fingerprint } from '../../base/domain/taskBody';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
 import type { Prepared } from '../dispatch/sendTask';
@@ -24,9 +25,17 @@ const DIGEST_DIGITS = 20;
 /** Number of children read per Redis command. */
 const PAGE = 500;
 
-/** Identifies a child's content and destination within its group. */
-export const contentOf = ({ request, fingerprint }: Prepared): string =>
-  sha256(`${request.exchange} ${request.routingKey} ${fingerprint}`).slice(0, DIGEST_DIGITS);
+/** A validated child, with its position in its group. */
+type Indexed = Prepared & { readonly index: number };
+
+/** Identifies a child's data, files, tenant and destination. Equal rows have the same content in every group. */
+export function contentOf({ request, index }: Indexed): string {
+  const { group_id: group, task_id: id } = request.reference;
+  const row = fingerprint({ ...request.reference, group_id: undefined });
+  const chosenId = id === `${group}.${index}` ? '' : id;
+  const parts = [request.exchange, request.routingKey, chosenId, row];
+  return sha256(JSON.stringify(parts)).slice(0, DIGEST_DIGITS);
+}
 
 /** Whether a group that was `sent` earlier has exactly the `current` requests. */
 export const isSentFor = (sent: Requests, { asked = [], count }: Requests): boolean =>
@@ -52,12 +61,21 @@ export function matchContents(
 export async function matchChildren(
   redis: RedisClient,
   group: string,
-  current: readonly Prepared[],
+  current: readonly Indexed[],
   asked: readonly string[],
 ): Promise<Positions | undefined> {
   const { total = 0, joinSpec } = await readGroupRecord(redis, group, 'total', 'joinSpec');
   if (isSentFor({ asked: joinSpec?.asked, count: total }, { asked, count: current.length }))
     return undefined;
+  return matchContents(await readContents(redis, group, total), current.map(contentOf));
+}
+
+/** Returns the `contentOf` of each child of a group, if the group has stored it. */
+export async function readContents(
+  redis: RedisClient,
+  group: string,
+  total: number,
+): Promise<(string | undefined)[]> {
   const { children } = redis.keys.groupKeys(group);
   const sent: (string | undefined)[] = [];
   const indexes = Array.from({ length: total }, (_, index) => String(index));
@@ -67,5 +85,5 @@ export async function matchChildren(
       ...stored.map((child) => (JSON.parse(child ?? '{}') as { content?: string }).content),
     );
   }
-  return matchContents(sent, current.map(contentOf));
+  return sent;
 }

@@ -17,7 +17,7 @@ import { scheduleCheckScript } from '../../base/redis/dueSet';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
 import { GROUP_KEYS } from '../../base/redis/scriptKeys';
-import { readTask } from '../../base/redis/taskRecord';
+import { readTask, type TaskRecord } from '../../base/redis/taskRecord';
 import { resultOf } from '../../base/domain/outcome';
 import { extendResult } from '../payloads/resultPayloads';
 import { deleteNotesAbove } from './holdNotes';
@@ -44,6 +44,17 @@ export interface ChildCompletion {
    * dashboard timeline uses these values after the task record has expired.
    */
   readonly span?: readonly [from: number, to: number, attempts: number] | undefined;
+  /** What a later run of the list compares before it takes the result. Unset if no run may take it. */
+  readonly madeBy?: { readonly worker: string; readonly fingerprint: string } | undefined;
+  /** Set if the child did not run, because its result was taken from an earlier run of the list. */
+  readonly takenFrom?: { readonly execution: string; readonly key: string } | undefined;
+}
+
+/** A result of an earlier run, as a new group stores it for one of its children. */
+export interface TakenResult {
+  readonly completion: ChildCompletion;
+  /** A stub that points to the result in the earlier group. */
+  readonly result: Json | undefined;
 }
 
 /** The end of a child, as reported to its group. */
@@ -67,7 +78,23 @@ const END_FIELDS = [
   'firstSeenAt',
   'endedAt',
   'failedAttempts',
+  'worker',
+  'fingerprint',
+  'childGroups',
+  'isStopped',
 ] as const;
+
+/** How much of a fingerprint a group stores, which is also the least that a task record has. */
+export const FINGERPRINT_DIGITS = 16;
+
+/** A task that was stopped may have gone on without its LLM, and the workers of its subtasks may have changed. */
+function madeBy(
+  record: TaskRecord<'worker' | 'fingerprint' | 'childGroups' | 'isStopped'>,
+): ChildCompletion['madeBy'] {
+  const { worker, fingerprint = '', childGroups, isStopped } = record;
+  if (!worker || childGroups || isStopped) return undefined;
+  return { worker, fingerprint: fingerprint.slice(0, FINGERPRINT_DIGITS) };
+}
 
 /** Maximum length of a stored error message. Longer messages are truncated. */
 const MAX_MESSAGE = 200;
@@ -107,7 +134,8 @@ export class GroupProgress {
         const source = record.resultSource;
         const isEmpty =
           (source === 'automatic' && result === undefined && record.hasNoItems) || undefined;
-        await this.count(child, { end: state, claims, source, isEmpty, usage, span }, result);
+        const done = { end: state, claims, source, isEmpty, madeBy: madeBy(record) };
+        await this.count(child, { ...done, usage, span }, result);
       }
       return;
     }
@@ -133,7 +161,7 @@ export class GroupProgress {
     const { usage, span, deadId, abandonsReplay = false, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
-    const [, queueId, ttlMs = 0] = await this.wait(() =>
+    const [, queueId, ttlMs = 0, isDrained] = await this.wait(() =>
       endChildScript.run(redis, redis.keys.groupKeys(group), {
         nonce,
         index,
@@ -145,6 +173,7 @@ export class GroupProgress {
       }),
     );
     await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
+    if (isDrained) await this.wait(() => expireResults(redis, group));
     // The Lua script returns a queue ID only if the group has closed and its join task has not been sent yet.
     if (queueId === '') return;
     const [set, channel] = [redis.keys.joins(queueId), redis.keys.joinsDue(queueId)];
@@ -194,7 +223,12 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
   },
   reply:
     lua.reply<
-      [kind: 'counted' | 'already' | 'late' | 'unknown', queueId: string, ttlMs?: number]
+      [
+        kind: 'counted' | 'already' | 'late' | 'unknown',
+        queueId: string,
+        ttlMs?: number,
+        isDrained?: 0 | 1,
+      ]
     >(),
 });
 

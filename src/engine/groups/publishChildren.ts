@@ -48,7 +48,7 @@ export async function publishChildren(
   redis: RedisClient,
   publisher: CheckingPublisher,
   group: string,
-  messages: readonly Outgoing[] | undefined,
+  messages: ReadonlyMap<number, Outgoing> | undefined,
   maxUnconfirmed: number,
 ): Promise<PublishedChildren> {
   const { unpublished } = redis.keys.groupKeys(group);

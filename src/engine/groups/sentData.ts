@@ -7,8 +7,8 @@ import type { Prepared } from '../dispatch/sendTask';
 import { loadPayload } from '../payloads/payloads';
 
 /*
- * A retry of a parent task reuses the group of its first attempt, but may have different input. The group therefore
- * keeps the data that each child was sent with, as `data:<index>` in its `results` hash. Data that is already stored as
+ * A retry of a parent task reuses the group of its first attempt, but may have different input, and the
+ * dashboard lets an operator download a list's rows with their results. Such a group therefore keeps the data that each child was sent with, as `data:<index>` in its `results` hash. Data that is already stored as
  * a payload is kept as its claim.
  */
 
@@ -27,9 +27,9 @@ export async function hasRoomForData(
 /** Returns the JSON that a group stores of a child's data, or undefined if the child has no data. */
 export function packData(
   { request, offload }: Prepared,
-  { headers }: Outgoing,
+  message: Outgoing | undefined,
 ): string | undefined {
-  const kept = offload ? claimsIn(headers).at(-1) : request.reference.data;
+  const kept = offload && message ? claimsIn(message.headers).at(-1) : request.reference.data;
   return kept == null ? undefined : JSON.stringify(kept);
 }
 

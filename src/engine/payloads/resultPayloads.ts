@@ -1,5 +1,6 @@
 import { formatError } from '../../base/core/errors';
 import { byteSize, counted, sum } from '../../base/core/format';
+import type { Json } from '../../base/core/json';
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
 import { currentTime } from '../../base/core/time';
 import {
@@ -13,15 +14,17 @@ import {
 } from '../../base/domain/result';
 import { claimId } from '../../base/messages/claims';
 import type { RedisClient } from '../../base/redis/client';
+import { readGroupRecord } from '../../base/redis/groupRecord';
 import { readFilePayload, storeFiles, UNREFERENCED_MS } from './filePayloads';
 import { extendPayloads, loadPayload } from './payloads';
 
 /**
- * Returns a task's full result, loading it from Redis if it was stored as a separate payload.
+ * Returns a task's full result, loading it from Redis if it was stored as a separate payload or in a group.
  *
  * @throws UnavailableError while Redis is unavailable
  */
-export async function loadResult(redis: RedisClient, stored: StoredResult): Promise<ResultReport> {
+export async function loadResult(redis: RedisClient, given: StoredResult): Promise<ResultReport> {
+  const stored = await readFromGroup(redis, given);
   const stub = stubOf(stored);
   if (!stub) return stored;
   const { claim, value, omitted } = stub;
@@ -37,6 +40,20 @@ export async function loadResult(redis: RedisClient, stored: StoredResult): Prom
     ...(await reportFiles(redis, stub)),
     ...(claims && { claims }),
   };
+}
+
+/** Replaces a stub that points to a group with the result there. Returns the stub if that result is gone. */
+async function readFromGroup(redis: RedisClient, stored: StoredResult): Promise<StoredResult> {
+  const place = stubOf(stored)?.inGroup;
+  if (!place) return stored;
+  const { results } = redis.keys.groupKeys(place.group);
+  const [{ nonce }, json] = await Promise.all([
+    readGroupRecord(redis, place.group, 'nonce'),
+    redis.ask((client) => client.hget(results, place.field)),
+  ]);
+  return json === null || nonce !== place.nonce
+    ? stored
+    : { ...stored, result: JSON.parse(json) as Json };
 }
 
 /** The omission of a result whose files could not be stored or read. */

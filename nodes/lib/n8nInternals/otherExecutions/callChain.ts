@@ -36,6 +36,8 @@ export interface ChainLink {
 interface StoredExecution {
   readonly mode?: WorkflowExecuteMode;
   readonly status?: ExecutionStatus;
+  readonly workflowId?: string;
+  readonly retrySuccessId?: string | null;
   readonly data?: IRunExecutionData | undefined;
   readonly workflowData?: Pick<IWorkflowBase, 'id' | 'nodes'> & Partial<IWorkflowBase>;
 }
@@ -97,6 +99,24 @@ export async function readStatus(id: string): Promise<ExecutionStatus | 'deleted
     ?.findSingleExecution?.(id)
     .then((stored) => (stored ? stored.status : 'deleted'))
     .catch(() => undefined);
+}
+
+/**
+ * Reads whether an execution still runs or waits, and otherwise how it has ended. A successful retry counts as its
+ * success. `gone`: n8n has no such execution of that workflow. `unknown`: n8n lacks the internal.
+ *
+ * @throws if n8n's database is unavailable
+ */
+export async function readExecutionState(
+  id: string,
+  workflowId?: string,
+): Promise<'live' | 'succeeded' | 'failed' | 'gone' | 'unknown'> {
+  const store = executionStore();
+  if (!store?.findSingleExecution) return 'unknown';
+  const stored = await store.findSingleExecution(id);
+  if (!stored || (workflowId !== undefined && stored.workflowId !== workflowId)) return 'gone';
+  if (stored.status === 'success' || stored.retrySuccessId) return 'succeeded';
+  return ['new', 'running', 'waiting'].includes(stored.status ?? '') ? 'live' : 'failed';
 }
 
 /**

@@ -27,15 +27,20 @@ export function afterExecution(context: object, handler: (run: IRun) => Promise<
   additionalData(context).hooks?.addHandler?.('workflowExecuteAfter', handler);
 }
 
-/** Registers a handler for the end of an execution that has run all its nodes, before n8n saves it. Ignores its errors. */
-export function beforeSavingSuccess(context: object, handler: (run: IRun) => unknown): void {
+/** Like `afterExecution`, but before n8n saves the execution. Ignores the handler's errors. */
+export function beforeSaving(context: object, handler: (run: IRun) => unknown): void {
   additionalData(context).hooks?.handlers?.workflowExecuteAfter?.unshift(async (run) => {
     try {
-      if (!run.data.resultData.error && !run.waitTill) await handler(run);
+      await handler(run);
     } catch {
       // An error would keep n8n from saving the execution.
     }
   });
+}
+
+/** Like `beforeSaving`, for an execution that has run all its nodes. */
+export function beforeSavingSuccess(context: object, handler: (run: IRun) => unknown): void {
+  beforeSaving(context, (run) => !run.data.resultData.error && !run.waitTill && handler(run));
 }
 
 /** Registers a handler for the start of each node run. n8n awaits the handler, unless the node is a sub-node. */

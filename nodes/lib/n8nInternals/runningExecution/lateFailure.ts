@@ -44,12 +44,24 @@ export function failAtEnd(context: IExecuteFunctions, errorOf: () => NodeOperati
   };
   handlers.unshift((run) => {
     if (!stack.some(isReminder)) stack.push(reminder);
-    // Check `finished`, because n8n 2.0 leaves a successful execution in status `running`.
-    if ((run as { readonly finished?: boolean }).finished) fail(run, errorOf());
+    if (isFinished(run)) fail(run, errorOf());
   });
 }
 
+/** Checks `finished`, because n8n 2.0 leaves a successful execution in status `running`. */
+const isFinished = (run: IRun): boolean =>
+  (run as { readonly finished?: boolean }).finished === true;
+
+const failedLate = new WeakSet<IRun>();
+
+/** Whether an execution has run all its nodes, and fails only through `failAtEnd`. Holds before and after that handler. */
+export function failsOnlyAtEnd(context: object, run: IRun): boolean {
+  const handlers = additionalData(context).hooks?.handlers?.workflowExecuteAfter ?? [];
+  return failedLate.has(run) || (registered.has(handlers) && isFinished(run));
+}
+
 function fail(run: IRun, error: NodeOperationError): void {
+  failedLate.add(run);
   Object.assign(run, { status: 'error', finished: false });
   // Store the error as n8n does, as a plain object. The message and stack of an Error would not be saved.
   const { message, stack } = error;

@@ -1,7 +1,8 @@
 -- Records that a child task has ended. Each child is counted only once. The group closes when all its children have
 -- ended. If the group needs a minimum number of successes, it closes once that number is reached or is out of reach.
 --
--- While the group is open, a success replaces a dead letter. Every other end is final.
+-- While the group is open, a success replaces a dead letter. Every other end is final. If the group has closed, such a
+-- success is kept aside as `late:<index>`, in `children` and `results`, for a later run of the list.
 --
 -- Each group has a random nonce, so that a late child cannot affect a newer group with the same ID.
 --
@@ -13,15 +14,18 @@
 --   1. `counted`, `already`, `late` (the group had closed) or `unknown` (no such group)
 --   2. the ID of the join queue if the join is due and has not been sent, else ''
 --   3. the group's TTL (ms)
+--   4. 1 if this call has shortened that TTL, else 0
 -- include engine/groups/closeGroup
+-- include engine/groups/drain
 -- include engine/groups/failures
 -- include engine/groups/marks
 -- include engine/groups/replays
-local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'writer', 'join_ended', 'canceled_at')
+local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'writer', 'join_ended', 'canceled_at', 'continuable')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)
-  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', KEY.group)}
+  local is_drained = is_closed and expire_if_drained()
+  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', KEY.group), is_drained and 1 or 0}
 end
 
 local known = redis.call('HGET', KEY.completions, ARG.index)
@@ -32,9 +36,13 @@ if ARG.abandonsReplay then
 elseif ARG.deadId and not known and (replaying_id() == ARG.deadId or was_replayed(ARG.deadId)) then
   -- The child was reopened for a replay of this dead letter, so the report is out of date.
   return reply('already')
-elseif ARG.ending == 'done' and known and not is_closed and is_dead_lettered(known) then
+elseif ARG.ending == 'done' and known and is_dead_lettered(known) then
   -- The child succeeded without being reopened. For example, its execution outlasted the timeout.
-  uncount_dead_letter(ARG.index)
+  if not is_closed then
+    uncount_dead_letter(ARG.index)
+  elseif group.continuable and redis.call('HSETNX', KEY.children, 'late:' .. ARG.index, ARG.completion) == 1 and ARG.result ~= '' then
+    redis.call('HSET', KEY.results, 'late:' .. ARG.index, ARG.result)
+  end
 end
 
 -- When a group is cancelled, all its unfinished children are counted as cancelled. Do not count this child again.
@@ -86,19 +94,7 @@ if is_closed then
   redis.call('HSET', KEY.group, 'late_at', int(now_ms))
   return reply('late')
 end
-local count = redis.call('HINCRBY', KEY.group, ARG.ending, 1)
+redis.call('HINCRBY', KEY.group, ARG.ending, 1)
 if ARG.ending ~= 'done' then list_failure(ARG.index, ARG.completion) end
-local open = tonumber(group.total) - redis.call('HLEN', KEY.completions)
-local min_done = tonumber(group.min_done)
-local closed_by
-if min_done then
-  local done = ARG.ending == 'done' and count or tonumber(redis.call('HGET', KEY.group, 'done'))
-  closed_by = done >= min_done and 'enough' or (done + open < min_done and 'hopeless')
-else
-  closed_by = open <= 0 and 'all'
-end
-if closed_by then
-  close(closed_by)
-  is_closed = true
-end
+is_closed = close_if_decided()
 return reply('counted')

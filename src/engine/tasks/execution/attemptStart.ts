@@ -1,4 +1,4 @@
-import type { LiveToken } from '../../../base/domain/task';
+import type { LiveToken, TaskName } from '../../../base/domain/task';
 import type { EarlierAttempt, StartingPoint } from '../../../base/failures/startingPoint';
 import type { RedisClient } from '../../../base/redis/client';
 import { luaScript } from '../../../base/redis/script';
@@ -77,6 +77,13 @@ export async function recordStart(
   });
   continueNumbering(token, usedNames);
 }
+
+/** Records that a task's result will stem from several versions of its worker, so that no later list takes it. */
+export async function forgetWorker(redis: RedisClient, { queueId, key }: TaskName): Promise<void> {
+  await forgetWorkerScript.run(redis, { task: redis.keys.task(queueId, key) }, {});
+}
+
+const forgetWorkerScript = luaScript(__dirname, 'forgetWorker', { keys: { task: lua.key } });
 
 const recordStartScript = luaScript(__dirname, 'recordStart', {
   keys: { task: lua.key, cache: lua.key },

@@ -48,11 +48,13 @@ export async function followExecution(
     readonly leaseMs: number;
     /** The time after which the execution is reported as failed, in ms. */
     readonly taskTimeoutMs: number;
+    /** See `worker` in the task record. */
+    readonly worker?: string | undefined;
   },
 ): Promise<FollowedExecution> {
   const { execution, leaseMs, taskTimeoutMs } = options;
   const late = () => new Error('Redis did not respond in time');
-  const beginning = withRedis((redis) => beginExecution(redis, tokens, execution, leaseMs));
+  const beginning = withRedis((redis) => beginExecution(redis, tokens, options));
   const claims = await withTimeout(REDIS_WAIT_MS, beginning, late).catch(() =>
     tokens.map(guessClaim),
   );
@@ -109,12 +111,11 @@ const guessClaim = ({ fence, since = Infinity }: LiveToken): Claim =>
 async function beginExecution(
   redis: RedisClient,
   tokens: readonly LiveToken[],
-  execution: string,
-  leaseMs: number,
+  { execution, leaseMs, worker }: Parameters<typeof followExecution>[2],
 ): Promise<Claim[]> {
   const claims = new Map<LiveToken, Claim>();
   await batchWithFallback(tokens, async (some) => {
-    const args = { leaseMs, execution, tokens: some };
+    const args = { leaseMs, execution, worker, tokens: some };
     const replies = await beginExecutionScript.run(redis, keysOf(redis, some), args);
     some.forEach((token, at) => claims.set(token, CLAIMS[replies[at] ?? 1]));
   });
@@ -190,6 +191,7 @@ export const beginExecutionScript = luaScript(__dirname, 'beginExecution', {
   args: {
     leaseMs: lua.number,
     execution: lua.text,
+    worker: lua.optional(lua.text),
     tokens: lua.list({ fence: lua.numeral, fingerprint: lua.text }),
   },
   reply: lua.reply<(0 | 1 | 2)[]>(),

@@ -1,0 +1,20 @@
+-- A group that nobody will collect must outlive its queued children, because a child whose group is gone would run.
+-- Such a group is `draining`, and expires `remember_ms` after its last child has ended. The script must declare
+-- `GROUP_KEYS`.
+--
+-- `expire_if_drained()` returns whether it has shortened the group's TTL.
+-- include base/redis/fields
+local function expire_if_drained()
+  local group = read_fields(KEY.group, 'draining', 'total', 'remember_ms')
+  if group.draining ~= '1' then return false end
+  local ended = redis.call('HLEN', KEY.completions) + redis.call('HLEN', KEY.unpublished)
+  if ended < tonumber(group.total) then return false end
+  redis.call('HDEL', KEY.group, 'draining')
+  for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, group.remember_ms) end
+  return true
+end
+
+local function drain()
+  redis.call('HSET', KEY.group, 'draining', '1')
+  return expire_if_drained()
+end
