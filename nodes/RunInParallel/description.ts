@@ -77,6 +77,18 @@ const shownForm = {
         "Maximum wait before the workflow continues with the results so far, up to 8,640 (6 days). Inside a task, keep it below the trigger's Max Wait at a Wait Node.",
       typeOptions: { minValue: 1, maxValue: 8640 },
     },
+    atDeadline: field.choice(
+      'Unstarted Tasks at Deadline',
+      'What happens to the tasks that have not started when the deadline passes. Those that have started may finish.',
+      {
+        choices: {
+          cancel: ['Cancel', 'They do not run, and cost nothing'],
+          run: ['Run Anyway', 'For a worker that saves its own results'],
+        },
+        ...defaultsOf('atDeadline'),
+        addedIn: 'hasGroupedForm',
+      },
+    ),
     failUnlessAllDone: field.flag(
       'Require All Tasks to Succeed',
       'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the workflow continues with the others.',

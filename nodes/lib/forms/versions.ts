@@ -167,6 +167,7 @@ const SINCE = {
  */
 export const NEW_DEFAULTS = {
   atDailyQuota: { earlier: 'snooze', now: 'hold' },
+  atDeadline: { earlier: 'run', now: 'cancel' },
   atToolRateLimit: { earlier: 'tell_agent', now: 'wait' },
   /** The default of Payload: Load and Payload: Delete. */
   claim: {

@@ -60,11 +60,13 @@ const FIELDS = {
   },
   /** The remaining children must not start once the group has closed. */
   stopsChildren: flag('stop'),
+  /** The children that have not started by the deadline are canceled. */
+  cancelsAtDeadline: flag('cancels_at_deadline'),
   closedAt: number('closed'),
   canceledAt: number('canceled_at'),
   /** A later run of the group's list may take its results: see `engine/reruns`. */
   isContinuable: flag('continuable'),
-  /** Nobody will collect the results, and the group expires when its last child has ended: see `shared/drain.lua`. */
+  /** The group expires once its last child has ended: see `groups/lua/shared/drain.lua`. */
   isDraining: flag('draining'),
   /** The task or execution that started the group was stopped. May be set before the group is registered. */
   isAbandoned: flag('abandoned'),

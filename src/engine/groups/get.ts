@@ -7,7 +7,7 @@ import type { Json } from '../../base/core/json';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
 import { withHoldNote } from './holdNotes';
-import type { ChildCompletion } from './progress';
+import { type ChildCompletion, DROPPED } from './progress';
 import { withResults } from './results';
 import { isoTime } from '../../base/core/time';
 
@@ -108,12 +108,21 @@ export async function getChildren(
   max: number,
 ): Promise<ChildReport[]> {
   const { children, completions, results } = redis.keys.groupKeys(id);
-  const { total, canceledAt } = await readGroupRecord(redis, id, 'total', 'canceledAt');
+  const record = await readGroupRecord(
+    redis,
+    id,
+    'total',
+    'canceledAt',
+    'cancelsAtDeadline',
+    'joinCondition',
+  );
+  const { total, canceledAt } = record;
+  const dropsUnstarted = record.cancelsAtDeadline && record.joinCondition?.closed_by === 'deadline';
   if (total === undefined) throw unknownGroup(id);
   const length = Math.max(0, Math.min(max, total - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
-  const [registered, ended, reported, used, notes, steps] = await redis.ask((client) =>
+  const [registered, ended, reported, used, notes, steps, started] = await redis.ask((client) =>
     Promise.all([
       client.hmget(children, ...indexes),
       client.hmget(completions, ...indexes),
@@ -121,13 +130,16 @@ export async function getChildren(
       client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
       client.hmget(children, ...indexes.map((index) => `held:${index}`)),
       client.hmget(children, ...indexes.map((index) => `steps:${index}`)),
+      dropsUnstarted ? client.hmget(children, ...indexes.map((index) => `tasks:${index}`)) : [],
     ]),
   );
   const stored = registered.flatMap((child, at) => {
     if (child == null) return [];
     const { task_id, key, intent, ref } = JSON.parse(child) as ChildReport;
     const result = reported[at];
-    const end = parseEnd(ended[at]);
+    // The trigger drops such a child's message on delivery, and only then counts it.
+    const isDropped = dropsUnstarted && ended[at] == null && started[at] == null;
+    const end = isDropped ? MISSED_DEADLINE : parseEnd(ended[at]);
     const note = end.state === 'done' ? undefined : notes[at];
     return {
       index: from + at,
@@ -172,6 +184,13 @@ export function unknownGroup(id: string): ValidationError {
     'Use the group_id from the output of Task: Fan Out. A group is kept for 24 hours after its join has ended.',
   );
 }
+
+const MISSED_DEADLINE: ReturnType<typeof parseEnd> = {
+  state: 'canceled',
+  late: true,
+  reason: 'missed_deadline',
+  message: DROPPED.missed_deadline,
+};
 
 /** @param ended a `ChildCompletion` as JSON, prefixed with `!` if the child ended after the group had closed */
 function parseEnd(

@@ -57,6 +57,13 @@ export interface TakenResult {
   readonly result: Json | undefined;
 }
 
+/** Why a group has canceled a child that had not started. */
+export const DROPPED = {
+  missed_deadline: 'The task had not started at the deadline, and was canceled.',
+} as const;
+
+export type DropReason = keyof typeof DROPPED;
+
 /** The end of a child, as reported to its group. */
 interface ReportedEnd extends ChildCompletion {
   /** The ID of the child's dead letter. The group ignores a dead letter that has been replayed: see `reopen.ts`. */
@@ -184,15 +191,25 @@ export class GroupProgress {
   /**
    * Returns whether a child may start. If so, records its task in the group, so that canceling the group can find it.
    *
+   * @param hasBegun whether the task is a retry or a replay, or continues the child's work
    * @throws ClosedError when the signal aborts first
    */
-  async admit(child: GroupMembership, task: TaskName, signal: AbortSignal): Promise<boolean> {
+  async admit(
+    child: GroupMembership,
+    task: TaskName,
+    signal: AbortSignal,
+    hasBegun = false,
+  ): Promise<boolean> {
     const { redis } = this;
-    const args = { ...child, task: JSON.stringify([task.queueId, task.key]) };
+    const args = { ...child, hasBegun, task: JSON.stringify([task.queueId, task.key]) };
     const run = () => admitChildScript.run(redis, redis.keys.groupKeys(child.group), args);
     const reply = await this.wait(run, signal);
     if (reply === 'released') await this.wait(() => deleteNotesAbove(redis, child), signal);
-    return reply !== 'stopped';
+    if (reply === 'admitted' || reply === 'released') return true;
+    // Count the child before its task is canceled, which would count it without the reason.
+    if (reply !== 'stopped')
+      await this.count(child, { end: 'canceled', reason: reply, message: DROPPED[reply] });
+    return false;
   }
 
   private async addSteps(
@@ -239,8 +256,8 @@ const addChildStepsScript = luaScript(__dirname, 'addChildSteps', {
 
 const admitChildScript = luaScript(__dirname, 'admitChild', {
   keys: GROUP_KEYS,
-  args: { nonce: lua.text, index: lua.numeral, task: lua.text },
-  reply: lua.reply<'admitted' | 'released' | 'stopped'>(),
+  args: { nonce: lua.text, index: lua.numeral, task: lua.text, hasBegun: lua.flag },
+  reply: lua.reply<'admitted' | 'released' | 'stopped' | DropReason>(),
 });
 
 const endJoinScript = luaScript(__dirname, 'endJoin', {

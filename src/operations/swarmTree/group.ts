@@ -75,6 +75,7 @@ const FIELDS = [
   'withFailedSteps',
   'isAbandoned',
   'stopsChildren',
+  'cancelsAtDeadline',
   'unpublished',
   'usage',
   'swarmUsage',
@@ -169,7 +170,9 @@ export async function readGroup(redis: RedisClient, id: string): Promise<SwarmGr
     const page = written.slice(from, from + PAGE);
     marks += await deriveMarksScript.run(redis, keys, { from, marks: page });
   }
-  const unstarted = head.closedBy && record.stopsChildren ? 'canceled' : 'queued';
+  const isDropping =
+    record.stopsChildren || (record.cancelsAtDeadline && head.closedBy === 'deadline');
+  const unstarted = head.closedBy && isDropping ? 'canceled' : 'queued';
   // A child with no stored status normally has not started. Versions up to 1.1 store no status for running children, so
   // in their groups such a child is only known to be unfinished.
   // @compat 1.1.0 data

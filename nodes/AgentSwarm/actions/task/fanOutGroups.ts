@@ -43,7 +43,7 @@ import { hasDefaultData, withoutWebhookHeaders } from './webhookHeaders';
  */
 type GroupForm = Omit<typeof fanOutForm, 'joinQueue' | 'options'> & {
   readonly options: Field<
-    Partial<FormValues<typeof fanOutOptions> & Record<'intent' | 'ref', string>>
+    Partial<FormValues<typeof fanOutOptions> & Record<'intent' | 'ref' | 'atDeadline', string>>
   >;
 };
 type Values = FormValues<GroupForm>;
@@ -60,6 +60,11 @@ function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
       joinIntent: take('joinIntent'),
       deadlineMs: take('deadlineMinutes', MINUTE_MS),
       ifHeld: take('ifHeld') ?? defaultOf(context.getNode(), 'ifHeld'),
+      // A join task does not cancel the children that it has not waited for.
+      atDeadline:
+        'joinQueue' in form
+          ? undefined
+          : (take('atDeadline') ?? defaultOf(context.getNode(), 'atDeadline')),
       maxChildren: take('maxChildren'),
       maxDepth: take('maxDepth'),
     })),

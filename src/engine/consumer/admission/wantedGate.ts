@@ -1,7 +1,15 @@
 import { currentTime } from '../../../base/core/time';
+import { HEADER } from '../../../base/domain/names';
 import type { Task } from '../../../base/domain/task';
+import { childKey } from '../../groups/children';
 import type { GroupProgress } from '../../groups/progress';
 import { type Gate, PASS, type Reject } from './gate';
+
+/** Whether a child's work has begun before this delivery, which is a retry, a replay, a hand-off or a join. */
+export const hasBegun = ({ key, child, replays, delivery }: Task): boolean =>
+  HEADER.attempt in delivery.headers ||
+  replays !== undefined ||
+  (child !== undefined && key !== childKey(child, child.index));
 
 /**
  * Returns an admission check that rejects a task if its deadline has passed or its fan-out group was stopped.
@@ -25,7 +33,7 @@ export function wantedGate(
     }
     if (!child) return PASS;
     return groups
-      .admit(child, { queueId, key }, signal)
+      .admit(child, { queueId, key }, signal, hasBegun(task))
       .then((may) => (may ? PASS : { kind: 'canceled' }));
   };
 }

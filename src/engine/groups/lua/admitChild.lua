@@ -4,14 +4,21 @@
 -- if the child hands off or fans out.
 --
 -- ARG.task: `[queueId, key]` of the task (single-line JSON)
--- Reply: `stopped` if the child must not start, `released` if it had a note of a hold, else `admitted`
+-- ARG.hasBegun: the task is a retry or a replay, or continues the child's work
+-- Reply: `stopped` or a `DropReason` if the child must not start, `released` if it had a note of a hold, else `admitted`
+-- include engine/groups/closeGroup
 -- include engine/groups/marks
 -- include engine/groups/replays
 -- include base/redis/fields
 local field = 'tasks:' .. ARG.index
-local group = read_fields(KEY.group, 'state', 'stop', 'writer')
+local group = read_fields(KEY.group, 'state', 'stop', 'writer', 'due', 'cancels_at_deadline')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 'admitted' end
 if group.state == 'closed' and group.stop == '1' then return 'stopped' end
+if group.cancels_at_deadline and not ARG.hasBegun and tonumber(group.due) <= now_ms then
+  -- Close the group first, or counting this child could close it as if all children had ended in time.
+  if group.state == 'open' then close('deadline') end
+  return 'missed_deadline'
+end
 local reply = redis.call('HDEL', KEY.children, 'held:' .. ARG.index) == 1 and 'released' or 'admitted'
 local known = redis.call('HGET', KEY.children, field)
 -- The replay of a reopened child has arrived, although its sender may have crashed before confirming it.

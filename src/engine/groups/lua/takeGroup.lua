@@ -8,7 +8,8 @@
 --   2. the installation ID, if the group is closed
 --   3. 1 if the task or execution that started the group was stopped
 -- include engine/groups/closeGroup
-local group = read_fields(KEY.group, 'state', 'plan', 'remember_ms', 'due', 'queue_id', 'abandoned')
+-- include engine/groups/drain
+local group = read_fields(KEY.group, 'state', 'plan', 'remember_ms', 'due', 'queue_id', 'abandoned', 'cancels_at_deadline')
 if not group.state then return {'{}'} end
 if group.state ~= 'closed' and tonumber(group.due) <= now_ms then
   close('deadline')
@@ -20,5 +21,9 @@ redis.call('HSET', KEY.group, 'joined', '1', 'sent', int(now_ms), 'join_ended', 
 -- Delete the `waiting` field, because it contains the secret for resuming the execution. That secret would still work
 -- the next time the execution waits.
 redis.call('HDEL', KEY.group, 'waiting')
-for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, group.remember_ms) end
+if group.cancels_at_deadline then
+  drain()
+else
+  for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, group.remember_ms) end
+end
 return {group.plan, group.queue_id, group.abandoned}

@@ -1,5 +1,5 @@
--- A group that nobody will collect must outlive its queued children, because a child whose group is gone would run.
--- Such a group is `draining`, and expires `remember_ms` after its last child has ended. The script must declare
+-- A group that drops its queued children must outlive them, because a child whose group is gone would run. Once nobody
+-- waits for it, such a group is `draining`, and expires `remember_ms` after its last child has ended. The script must declare
 -- `GROUP_KEYS`.
 --
 -- `expire_if_drained()` returns whether it has shortened the group's TTL.
