@@ -22,7 +22,7 @@ const watchFor = field.choices(
     default: [ALL_ALERTS],
     oldWording: {
       before: 'watchesEveryAlert',
-      hint: 'In this node version, select Held by Budget, Held by Quota, Missing n8n Internal, Redis Almost Full and Trigger Failed in addition to All Alerts',
+      hint: 'In this node version, select Held by Budget, Held by Memory, Held by Quota, Missing n8n Internal, Redis Almost Full, Results Omitted and Trigger Failed in addition to All Alerts',
     },
   },
 );
@@ -37,7 +37,7 @@ const minutesFor = (alert: keyof typeof alertChoices, defaultMs: number) => ({
 const options = field.options({
   alertAfterSeconds: field.number(
     'Alert After (Seconds)',
-    'How long a problem must last before its alert fires. Alerts for dead letters, outages, budgets, callbacks, topology and n8n internals fire immediately. Stalled and some rate limit alerts have their own delays.',
+    'How long a problem must last before its alert fires. Alerts for dead letters, outages, budgets, memory, omitted results, callbacks, topology and n8n internals fire immediately. Stalled and some rate limit alerts have their own delays.',
     { max: 86_400, default: DEFAULTS.beginMs / 1000 },
   ),
   checkIntervalSeconds: field.number('Check Interval (Seconds)', 'Time between checks', {

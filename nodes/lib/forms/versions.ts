@@ -176,6 +176,7 @@ export const NEW_DEFAULTS = {
   },
   continueRuns: { earlier: false, now: true },
   ifHeld: { earlier: 'wait', now: 'fail_if_awaited' },
+  ifRedisIsFull: { earlier: 'run', now: 'wait' },
   includeFiles: { earlier: false, now: true },
   itemShape: { earlier: 'task', now: 'item' },
   parallelOutput: { earlier: 'reports', now: 'auto' },

@@ -30,6 +30,8 @@ export const groupSchema = z
     ifHeld: z.enum(['wait', 'fail_if_awaited']).optional(),
     /** With `cancel`, the children that have not started by the deadline never do. By default, they still run. */
     atDeadline: z.enum(['run', 'cancel']).optional(),
+    /** With `wait`, no result is dropped for memory: see `groups/memoryWait.ts`. By default, the children run. */
+    ifRedisIsFull: z.enum(['run', 'wait']).optional(),
     /** How long a group is kept after its join task has ended, in ms (1 min to 90 days). */
     deduplicationMs: integer(60_000, 90 * DAY_MS).default(DAY_MS),
     /** Maximum number of children in a group. */

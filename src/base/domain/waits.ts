@@ -23,6 +23,8 @@ export type Wait =
 export type LimitWait =
   /** A spent daily or monthly budget, or a daily quota, holds the queue, or the task's tenant. */
   | 'budget'
+  /** Redis is too full for the task's result. */
+  | 'memory'
   /** n8n has no slot in which the task could wait for its children. */
   | 'n8n_slot'
   /** The task's tenant is at one of its limits. */

@@ -21,6 +21,9 @@ export const tenantBacklogOf = (task: Task): string =>
 export const heldBacklogOf = (task: Task, scope: string): string =>
   `${isUrgent(task) ? 'held-urgent' : 'held'}:${scope}`;
 
+/** The backlog key of a child that waits for memory. The children of other groups may not have to. */
+export const memoryBacklogOf = ({ child }: Task): string => `memory:${child?.group ?? ''}`;
+
 export const keyBacklogOf = ({ key }: Task): string => `key:${key}`;
 
 /**

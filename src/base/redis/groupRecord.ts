@@ -62,6 +62,11 @@ const FIELDS = {
   stopsChildren: flag('stop'),
   /** The children that have not started by the deadline are canceled. */
   cancelsAtDeadline: flag('cancels_at_deadline'),
+  /** The children do not start while Redis is nearly full: see `groups/memoryWait.ts`. */
+  waitsForMemory: flag('waits_for_memory'),
+  /** Since when they have waited, and whether that has lasted so long that the unstarted ones are canceled. */
+  memoryWaitAt: number('memory_wait'),
+  isOutOfMemory: flag('out_of_memory'),
   closedAt: number('closed'),
   canceledAt: number('canceled_at'),
   /** A later run of the group's list may take its results: see `engine/reruns`. */

@@ -14,7 +14,7 @@ import { type DispatchRequest, type Origin, readRequest } from '../dispatch/requ
 import { prepare, type Prepared } from '../dispatch/sendTask';
 import type { JoinSpec } from '../../base/messages/encode';
 import type { Outgoing } from '../../base/domain/message';
-import { fileClaimsOf } from '../../base/messages/claims';
+import { claimsIn, fileClaimsOf } from '../../base/messages/claims';
 import { deletePayload } from '../payloads/payloads';
 import type { RedisClient } from '../../base/redis/client';
 import { scheduleCheckScript } from '../../base/redis/dueSet';
@@ -25,6 +25,7 @@ import { GROUP_KEYS } from '../../base/redis/scriptKeys';
 import { titleOf } from '../../base/domain/taskTitle';
 import type { GroupDescription } from './description';
 import { contentOf } from './matchChildren';
+import { requireRoom } from './memoryWait';
 import { FINGERPRINT_DIGITS, type TakenResult } from './progress';
 import { packMessage } from './publishChildren';
 import { hasRoomForData, packData } from './sentData';
@@ -83,37 +84,41 @@ export async function findJoinKey(redis: RedisClient, group: string): Promise<st
   return joinKey({ group, nonce });
 }
 
+/** A group to register. */
+interface Registration {
+  readonly group: string;
+  readonly origin?: Origin;
+  readonly place?: string;
+  /** See `ARG.site` in `openGroup.lua`. */
+  readonly site?: string | undefined;
+  /** ID of the queue that receives the join task. */
+  readonly queueId: string;
+  readonly settings: GroupSettings;
+  readonly join: JoinSpec;
+  readonly children: readonly Child[];
+  readonly lineage?: Lineage;
+  readonly about?: GroupDescription;
+  /** Whether to keep the children's data: see `sentData.ts`. */
+  readonly keepsData?: boolean | undefined;
+  /** Set if a later run may continue the list: the results of earlier runs, by the index of the child that takes each. */
+  readonly taken?: ReadonlyMap<number, TakenResult> | undefined;
+  /** Stores the children's files. It is not called for a group that exists already. */
+  withFiles?(children: readonly Child[]): Promise<readonly Child[]>;
+  message(child: Child, nonce: string): Promise<Outgoing>;
+}
+
 /**
- * Registers a group and all of its children in Redis. Repeating the call for the same fan-out changes nothing.
+ * Registers a group and all of its children in Redis. Repeating the call for the same fan-out changes nothing. If it
+ * fails, it deletes what it has stored.
  *
  * @returns the messages of the children that have to run, by index, or undefined if the group already existed
  * @throws ValidationError if another fan-out is using the group ID. An ID is in use until the group's join task ends.
  */
 export async function register(
   redis: RedisClient,
-  work: {
-    readonly group: string;
-    readonly origin?: Origin;
-    readonly place?: string;
-    /** See `ARG.site` in `openGroup.lua`. */
-    readonly site?: string | undefined;
-    /** ID of the queue that receives the join task. */
-    readonly queueId: string;
-    readonly settings: GroupSettings;
-    readonly join: JoinSpec;
-    readonly children: readonly Child[];
-    readonly lineage?: Lineage;
-    readonly about?: GroupDescription;
-    /** Whether to keep the children's data: see `sentData.ts`. */
-    readonly keepsData?: boolean | undefined;
-    /** Set if a later run may continue the list: the results of earlier runs, by the index of the child that takes each. */
-    readonly taken?: ReadonlyMap<number, TakenResult> | undefined;
-    /** Stores the children's files. It is not called for a group that exists already. */
-    withFiles?(children: readonly Child[]): Promise<readonly Child[]>;
-    message(child: Child, nonce: string): Promise<Outgoing>;
-  },
+  work: Registration,
 ): Promise<Map<number, Outgoing> | undefined> {
-  const { group, origin = 'event', place = '', queueId, settings, join, children, message } = work;
+  const { group, origin = 'event', place = '', queueId, settings, join, children } = work;
   const keys = redis.keys.groupKeys(group);
   const { deadlineMs, deduplicationMs, joinWhen, atLeast } = settings;
   const writer = randomUUID();
@@ -146,6 +151,7 @@ export async function register(
     place,
     site: work.site,
     cancelsAtDeadline: settings.atDeadline === 'cancel',
+    waitsForMemory: settings.ifRedisIsFull === 'wait',
     isContinuable: work.taken !== undefined,
     lineage: work.lineage && JSON.stringify(work.lineage),
     about: work.about && JSON.stringify(work.about),
@@ -153,17 +159,52 @@ export async function register(
   if (state === 'taken') throw groupIdInUse(group);
   if (state === 'open' || state === 'closed') return undefined;
   if (state !== 'opening') throw groupOfAnother(group, state);
-  if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
-  const keepsData = work.keepsData && (await hasRoomForData(redis, children));
+  const payloads = new Set<string>();
+  try {
+    if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
+    const messages = await addChildren(redis, work, writer, payloads);
+    if (messages) return messages;
+  } catch (error) {
+    // Deleting works even while Redis is full. If Redis is unavailable, the group closes at its deadline.
+    const reply = await discardGroupScript.run(redis, keys, { writer }).catch(() => 0);
+    if (reply === 1) await deletePayloads(redis, payloads).catch(() => undefined);
+    throw error;
+  }
+  await deletePayloads(redis, payloads);
+  return await lostGroup(redis, group);
+}
+
+const deletePayloads = (redis: RedisClient, claims: ReadonlySet<string>) =>
+  Promise.all([...claims].map((claim) => deletePayload(redis, claim)));
+
+/**
+ * Adds all children to a group that is `opening`, and opens it.
+ *
+ * @param payloads receives the claims of the files and data that are stored for the children
+ * @returns undefined if the group was closed or overwritten meanwhile
+ */
+async function addChildren(
+  redis: RedisClient,
+  work: Registration,
+  writer: string,
+  payloads: Set<string>,
+): Promise<Map<number, Outgoing> | undefined> {
+  const { group, children, message } = work;
+  const [keys, nonce] = [redis.keys.groupKeys(group), nonceOf(writer)];
   const { taken } = work;
   const wanted = children.filter(({ index }) => !taken?.has(index));
+  if (work.settings.ifRedisIsFull === 'wait') await requireRoom(redis, wanted);
+  const keepsData = work.keepsData && (await hasRoomForData(redis, children));
   const ready = (await work.withFiles?.(wanted)) ?? wanted;
+  for (const { request } of ready)
+    for (const claim of fileClaimsOf(request.reference)) payloads.add(claim);
   const withFiles = new Map(ready.map((child) => [child.index, child]));
   const messages = new Map<number, Outgoing>();
   const entryOf = async (given: Child) => {
     const { index } = given;
     const [child, earlier] = [withFiles.get(index) ?? given, taken?.get(index)];
     const sent = earlier ? undefined : await message(child, nonce);
+    if (sent && child.offload) payloads.add(claimsIn(sent.headers).at(-1) as string);
     return {
       sent,
       index,
@@ -179,13 +220,16 @@ export async function register(
     };
   };
   for (const chunk of chunksOf(children, CHUNK)) {
-    const added = await Promise.all(chunk.map(entryOf));
+    const entries = chunk.map(entryOf);
+    // Wait for every child, so that no payload is stored after the others have been deleted.
+    await Promise.allSettled(entries);
+    const added = await Promise.all(entries);
     for (const { index, sent } of added) if (sent) messages.set(index, sent);
     const reply = await addChildrenScript.run(redis, keys, { writer, children: added });
-    if (reply === 'lost') return await lostGroup(redis, group, ready);
+    if (reply === 'lost') return undefined;
   }
   const sealed = await sealGroupScript.run(redis, keys, { writer });
-  return sealed === 'lost' ? await lostGroup(redis, group, ready) : messages;
+  return sealed === 'lost' ? undefined : messages;
 }
 
 /** Returns a child's idempotency key. It includes the index, so that identical children are not deduplicated. */
@@ -211,13 +255,7 @@ function registered(
  * @returns undefined if the group was closed because its parent task was canceled, which is not an error
  * @throws RejectedError if a concurrent fan-out has taken over the group
  */
-async function lostGroup(
-  redis: RedisClient,
-  group: string,
-  unsent: readonly Child[],
-): Promise<undefined> {
-  const claims = new Set(unsent.flatMap(({ request }) => fileClaimsOf(request.reference)));
-  await Promise.all([...claims].map((claim) => deletePayload(redis, claim)));
+async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
   const { isAbandoned } = await readGroupRecord(redis, group, 'isAbandoned');
   if (isAbandoned) return undefined;
   throw registeredByAnother(group);
@@ -274,6 +312,7 @@ const openGroupScript = luaScript(__dirname, 'openGroup', {
     place: lua.text,
     site: lua.optional(lua.text),
     cancelsAtDeadline: lua.flag,
+    waitsForMemory: lua.flag,
     isContinuable: lua.flag,
     lineage: lua.optional(lua.text),
     about: lua.optional(lua.text),
@@ -301,4 +340,10 @@ const sealGroupScript = luaScript(__dirname, 'sealGroup', {
   keys: GROUP_KEYS,
   args: { writer: lua.text },
   reply: lua.reply<'open' | 'lost'>(),
+});
+
+const discardGroupScript = luaScript(__dirname, 'discardGroup', {
+  keys: GROUP_KEYS,
+  args: { writer: lua.text },
+  reply: lua.reply<0 | 1>(),
 });

@@ -248,12 +248,18 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   });
 }
 
+/** How long a task record is kept by default. A group that holds the only copy of its result must last as long. */
+const RECORD_MS = 2 * DAY_MS;
+
 /**
  * Returns how long the results of an awaited group are kept after its execution has collected them, in ms. An execution
  * that sent several groups may wait for the others until their deadline before it reads the results.
  */
-const keptMsOf = ({ parent }: FanOutRequest, { deadlineMs }: GroupSettings): number =>
-  parent ? KEPT_MS : deadlineMs + DAY_MS;
+const keptMsOf = (
+  { parent }: FanOutRequest,
+  { deadlineMs, ifRedisIsFull }: GroupSettings,
+): number =>
+  parent ? KEPT_MS : Math.max(deadlineMs + DAY_MS, ifRedisIsFull === 'wait' ? RECORD_MS : 0);
 
 /** A group that an execution is about to send and wait for. */
 export interface ForeseenGroup {

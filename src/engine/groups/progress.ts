@@ -11,6 +11,7 @@ import {
 import type { UsageReport } from '../../base/domain/usage';
 import type { Json } from '../../base/core/json';
 import { truncate } from '../../base/core/text';
+import { MINUTE_MS } from '../../base/core/time';
 import type { TaskName } from '../../base/domain/task';
 import type { RedisClient } from '../../base/redis/client';
 import { scheduleCheckScript } from '../../base/redis/dueSet';
@@ -21,7 +22,8 @@ import { readTask, type TaskRecord } from '../../base/redis/taskRecord';
 import { resultOf } from '../../base/domain/outcome';
 import { extendResult } from '../payloads/resultPayloads';
 import { deleteNotesAbove } from './holdNotes';
-import { expireResults } from './results';
+import { MAX_MEMORY_WAIT_MS } from './memoryWait';
+import { expireResults, storeOnce } from './results';
 
 /** How a child ended, as stored in its group. */
 export interface ChildCompletion {
@@ -60,6 +62,7 @@ export interface TakenResult {
 /** Why a group has canceled a child that had not started. */
 export const DROPPED = {
   missed_deadline: 'The task had not started at the deadline, and was canceled.',
+  redis_full: `The task was canceled before it started, because Redis had no room for results for ${MAX_MEMORY_WAIT_MS / MINUTE_MS} minutes. Give Redis more memory, and run again.`,
 } as const;
 
 export type DropReason = keyof typeof DROPPED;
@@ -142,7 +145,9 @@ export class GroupProgress {
         const isEmpty =
           (source === 'automatic' && result === undefined && record.hasNoItems) || undefined;
         const done = { end: state, claims, source, isEmpty, madeBy: madeBy(record) };
-        await this.count(child, { ...done, usage, span }, result);
+        const keptMs = await this.count(child, { ...done, usage, span }, result);
+        if (keptMs > 0)
+          await this.wait(() => storeOnce(this.redis, task, child, record.result, keptMs));
       }
       return;
     }
@@ -162,13 +167,14 @@ export class GroupProgress {
     await this.wait(() => expireResults(redis, group));
   }
 
-  async count(child: GroupMembership, ended: ReportedEnd, result?: Json): Promise<void> {
+  /** @returns for how long the group keeps `result` at least, in ms, if the task need not keep a copy; otherwise 0 */
+  async count(child: GroupMembership, ended: ReportedEnd, result?: Json): Promise<number> {
     const { redis } = this;
     const { group, nonce, index } = child;
     const { usage, span, deadId, abandonsReplay = false, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
-    const [, queueId, ttlMs = 0, isDrained] = await this.wait(() =>
+    const [, queueId, ttlMs = 0, isDrained, keptMs = 0] = await this.wait(() =>
       endChildScript.run(redis, redis.keys.groupKeys(group), {
         nonce,
         index,
@@ -182,10 +188,11 @@ export class GroupProgress {
     await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
     if (isDrained) await this.wait(() => expireResults(redis, group));
     // The Lua script returns a queue ID only if the group has closed and its join task has not been sent yet.
-    if (queueId === '') return;
+    if (queueId === '') return keptMs;
     const [set, channel] = [redis.keys.joins(queueId), redis.keys.joinsDue(queueId)];
     const due = { member: group, delayMs: 0, ttlMs: GROUP_TTL_MS, channel };
     await this.wait(() => scheduleCheckScript.run(redis, { set }, due));
+    return keptMs;
   }
 
   /**
@@ -245,6 +252,7 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
         queueId: string,
         ttlMs?: number,
         isDrained?: 0 | 1,
+        keptMs?: number,
       ]
     >(),
 });

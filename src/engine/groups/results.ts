@@ -1,7 +1,17 @@
 import type { Json } from '../../base/core/json';
-import type { ResultReport, StoredResult } from '../../base/domain/result';
+import type { GroupMembership } from '../../base/domain/groups';
+import { resultOf } from '../../base/domain/outcome';
+import {
+  hasStubKey,
+  keptInGroup,
+  type ResultReport,
+  type StoredResult,
+} from '../../base/domain/result';
+import type { TaskName } from '../../base/domain/task';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
+import { luaScript } from '../../base/redis/script';
+import { lua } from '../../base/redis/scriptTypes';
 import { expireResult, loadResult } from '../payloads/resultPayloads';
 
 /*
@@ -61,6 +71,43 @@ export async function expireResults(redis: RedisClient, id: string): Promise<voi
     await Promise.all(stored.map((each) => expireResult(redis, each, ttlMs)));
   }
 }
+
+/** A shorter result takes hardly more memory than the stub that would replace it. */
+const MIN_SHARED_LENGTH = 400;
+
+/**
+ * Replaces the result in a child's task record with a stub that points to the group's copy, unless the record would
+ * outlive the group.
+ *
+ * @param stored the result as the task record has it
+ * @param keptMs for how long the group keeps its copy at least
+ */
+export async function storeOnce(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  { group, nonce, index }: GroupMembership,
+  stored: string | undefined,
+  keptMs: number,
+): Promise<void> {
+  if (stored === undefined || stored.length < MIN_SHARED_LENGTH) return;
+  const { result, claims } = resultOf(stored);
+  // A stub's payloads are found and renewed through the task record.
+  if (hasStubKey(result)) return;
+  const stub = JSON.stringify({
+    result: keptInGroup({ group, nonce, field: String(index) }),
+    claims,
+  });
+  await shareResultScript.run(
+    redis,
+    { task: redis.keys.task(queueId, key) },
+    { stored, stub, keptMs },
+  );
+}
+
+const shareResultScript = luaScript(__dirname, 'shareResult', {
+  keys: { task: lua.key },
+  args: { stored: lua.text, stub: lua.text, keptMs: lua.number },
+});
 
 /** Returns the group's TTL in ms, or undefined if none of its results is stored as a separate payload. */
 async function payloadTtl(redis: RedisClient, id: string): Promise<number | undefined> {

@@ -56,6 +56,20 @@ export const fanOutOptions = {
       ...defaultsOf('ifHeld'),
     },
   ),
+  ifRedisIsFull: field.choice(
+    'When Redis Is Nearly Full',
+    'What tasks do while Redis uses more than 80% of its memory',
+    {
+      choices: {
+        wait: [
+          'Wait',
+          'No result is lost. After 10 minutes without room, the unstarted tasks are canceled.',
+        ],
+        run: ['Run Anyway', 'Results above 1 KiB are omitted'],
+      },
+      ...defaultsOf('ifRedisIsFull'),
+    },
+  ),
   joinIntent: field.text('Join Intent', 'The intent of the join task', {
     default: DEFAULTS.joinIntent,
   }),

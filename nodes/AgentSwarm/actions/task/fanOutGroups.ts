@@ -60,6 +60,7 @@ function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
       joinIntent: take('joinIntent'),
       deadlineMs: take('deadlineMinutes', MINUTE_MS),
       ifHeld: take('ifHeld') ?? defaultOf(context.getNode(), 'ifHeld'),
+      ifRedisIsFull: take('ifRedisIsFull') ?? defaultOf(context.getNode(), 'ifRedisIsFull'),
       // A join task does not cancel the children that it has not waited for.
       atDeadline:
         'joinQueue' in form

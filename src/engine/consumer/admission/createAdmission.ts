@@ -16,6 +16,7 @@ import { Driver, type DriverOptions } from './driver';
 import type { Requeue } from './exits';
 import type { Gate, Reject } from './gate';
 import type { Limit } from './limit';
+import { MemoryGate } from './memoryGate';
 import type { OutageGate } from './outageGate';
 import { RateLimitGate } from './rateLimitGate';
 import { backlogCapacityFor } from './scheduler/overflow';
@@ -67,7 +68,7 @@ export interface Admission {
 }
 
 /**
- * Creates the admission checks, which run in this order: hold, n8n slot for a wait in place, tenant limits, lease,
+ * Creates the admission checks, which run in this order: hold, memory, n8n slot for a wait in place, tenant limits, lease,
  * concurrency slot, circuit breaker, rate limit. A new check is a `Limit` if tasks wait for it without a slot, and
  * otherwise a `Gate`.
  */
@@ -81,7 +82,11 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const { instance, ids } = options;
   const { queue } = settings.topology;
   const holdGate = new HoldGate({ redis, queue, queueId, ids, waitForRedis, emit });
-  const limits = new Map<LimitWait, Limit>([['budget', holdGate]]);
+  const memoryGate = new MemoryGate({ redis, queueId, waitForRedis });
+  const limits = new Map<LimitWait, Limit>([
+    ['budget', holdGate],
+    ['memory', memoryGate],
+  ]);
   const waiterGate =
     instance === undefined ? undefined : new WaiterGate({ redis, queueId, instance, waitForRedis });
   if (waiterGate) {
@@ -121,6 +126,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   // These are repeated after the rate limit, because their answers can change during that wait.
   const lastChecks: Gate<Requeue | Reject, Lease>[] = [
+    // Before `wantedGate`, which records a child as started.
+    (ticket) => memoryGate.confirm(ticket),
     wantedGate(options.groupProgress, queueId, (task) => holdGate.readCause(task)),
     (ticket) => holdGate.confirm(ticket),
   ];

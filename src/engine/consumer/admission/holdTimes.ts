@@ -13,7 +13,7 @@ import type { Requeue } from './exits';
  *
  * | the delivery waits for | hold time | requeue delay afterwards |
  * |---|---|---|
- * | an n8n slot, its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
+ * | memory, an n8n slot, its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
  * | a budget | the same, or until the task's deadline | 0.8 s |
  * | a lease that another process holds | H | 30 s |
  * | an execution in another process | T | 30 s |
@@ -79,6 +79,7 @@ function holdMsFor(
       const deadlineMs = heldMs(task) + (task.deadline ?? Infinity) - currentTime();
       return Math.min(holdMsFor('tenant', task, { holdMs, taskTimeoutMs }), deadlineMs);
     }
+    case 'memory':
     case 'n8n_slot':
     case 'tenant':
     case 'key':

@@ -11,7 +11,7 @@
 -- include engine/groups/replays
 -- include base/redis/fields
 local field = 'tasks:' .. ARG.index
-local group = read_fields(KEY.group, 'state', 'stop', 'writer', 'due', 'cancels_at_deadline')
+local group = read_fields(KEY.group, 'state', 'stop', 'writer', 'due', 'cancels_at_deadline', 'memory_wait', 'out_of_memory')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 'admitted' end
 if group.state == 'closed' and group.stop == '1' then return 'stopped' end
 if group.cancels_at_deadline and not ARG.hasBegun and tonumber(group.due) <= now_ms then
@@ -19,6 +19,8 @@ if group.cancels_at_deadline and not ARG.hasBegun and tonumber(group.due) <= now
   if group.state == 'open' then close('deadline') end
   return 'missed_deadline'
 end
+if group.out_of_memory and not ARG.hasBegun then return 'redis_full' end
+if group.memory_wait and not ARG.hasBegun then redis.call('HDEL', KEY.group, 'memory_wait') end
 local reply = redis.call('HDEL', KEY.children, 'held:' .. ARG.index) == 1 and 'released' or 'admitted'
 local known = redis.call('HGET', KEY.children, field)
 -- The replay of a reopened child has arrived, although its sender may have crashed before confirming it.

@@ -7,12 +7,16 @@
 --   - `wait`, ms until the deadline
 --   - `closed`, the values of the requested fields
 -- include engine/groups/closeGroup
-local group = read_fields(KEY.group, 'state', 'due', 'joined')
+-- include engine/groups/drain
+local group = read_fields(KEY.group, 'state', 'due', 'joined', 'queue_id', 'waiting')
 if not group.state then return {'gone'} end
 if group.state ~= 'closed' then
   local left = tonumber(group.due) - now_ms
   if left > 0 then return {'wait', left} end
   close('deadline')
+  -- The execution has failed while it sent the children, so it will not collect them.
+  local is_unsent = group.state == 'opening' or redis.call('HLEN', KEY.unpublished) > 0
+  if is_unsent and not group.waiting and string.find(group.queue_id, '^installation|') then drain() end
 elseif group.joined == '1' then
   return {'joined'}
 end

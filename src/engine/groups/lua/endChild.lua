@@ -15,17 +15,20 @@
 --   2. the ID of the join queue if the join is due and has not been sent, else ''
 --   3. the group's TTL (ms)
 --   4. 1 if this call has shortened that TTL, else 0
+--   5. for how long an awaited group keeps this very result at least (ms), if it waits for memory, else 0
 -- include engine/groups/closeGroup
 -- include engine/groups/drain
 -- include engine/groups/failures
 -- include engine/groups/marks
 -- include engine/groups/replays
-local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'writer', 'join_ended', 'canceled_at', 'continuable')
+local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'writer', 'join_ended', 'canceled_at', 'continuable',
+  'waits_for_memory', 'remember_ms')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
-local is_closed = group.state == 'closed'
+local is_closed, kept_ms = group.state == 'closed', 0
 local function reply(kind)
   local is_drained = is_closed and expire_if_drained()
-  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', KEY.group), is_drained and 1 or 0}
+  local ttl = redis.call('PTTL', KEY.group)
+  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', ttl, is_drained and 1 or 0, math.min(kept_ms, ttl)}
 end
 
 local known = redis.call('HGET', KEY.completions, ARG.index)
@@ -68,6 +71,7 @@ if not is_first and ARG.ending == 'done' then
 end
 if takes_result and ARG.result ~= '' then
   redis.call('HSET', KEY.results, ARG.index, ARG.result)
+  if group.waits_for_memory and string.find(group.queue_id, '^installation|') then kept_ms = tonumber(group.remember_ms) end
   local first_field = string.match(ARG.result, '^{"agent_swarm_result":{"(%a+)"')
   if first_field == 'claim' or first_field == 'files' then redis.call('HSET', KEY.group, 'has_payloads', 1) end
 end

@@ -54,6 +54,7 @@ redis.call('HSET', KEY.group, 'state', 'opening', 'writer', ARG.writer, 'total',
   'done', '0', 'dead_lettered', '0', 'canceled', '0', 'unpublished', '0', 'late', '0', 'failures', '', 'failure_count', '0')
 if ARG.lineage then redis.call('HSET', KEY.group, 'lineage', ARG.lineage) end
 if ARG.cancelsAtDeadline then redis.call('HSET', KEY.group, 'cancels_at_deadline', '1') end
+if ARG.waitsForMemory then redis.call('HSET', KEY.group, 'waits_for_memory', '1') end
 if ARG.isContinuable then redis.call('HSET', KEY.group, 'continuable', '1') end
 if ARG.site then redis.call('HSET', KEY.group, 'site', ARG.site) end
 if ARG.about then redis.call('HSET', KEY.group, 'about', ARG.about) end

@@ -29,7 +29,13 @@ import { luaScript } from '../../../base/redis/script';
 import { lua } from '../../../base/redis/scriptTypes';
 import { END_KEYS } from '../../../base/redis/scriptKeys';
 import { afterEnd } from './afterEnd';
-import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
+import {
+  discardResult,
+  omitResult,
+  type PreparedResult,
+  prepareOutput,
+  prepareResult,
+} from './storeResult';
 
 /** Minimum TTL of the task record, in ms, when the task is ended by `reportOutcome.lua` rather than by a trigger. */
 const REMEMBER_MS = DAY_MS;
@@ -149,7 +155,7 @@ async function prepareComplete(
     files,
   });
   if (prepared.kind === 'prepared') return prepared.stored;
-  if (omitsResult) return omitted(prepared.kind);
+  if (omitsResult) return await omitResult(redis, token, prepared.kind);
   const error = notStored(prepared);
   const message = formatError(error);
   await recordOutcome(redis, token, { kind: 'dead_letter', reason: 'result_not_stored', message });

@@ -13,9 +13,12 @@ import {
   type TaskOutput,
   toStub,
 } from '../../../base/domain/result';
+import { parseMembership } from '../../../base/domain/groups';
 import { CLAIM_PREFIX } from '../../../base/domain/names';
 import type { TaskName } from '../../../base/domain/task';
 import { GIVE_UP_MS } from '../../callbacks/retryPolicy';
+import { keepsEveryResult } from '../../groups/memoryWait';
+import { noteIncident, type OMISSION_INCIDENTS } from '../../queues/incidents';
 import { claimsWithin, passedOn } from '../../../base/messages/grants';
 import {
   deletePayload,
@@ -65,9 +68,7 @@ export async function prepareResult(
   if (bytes > MAX_PAYLOAD_BYTES) return { kind: 'too_large', bytes };
   const isInline = bytes <= MAX_INLINE_BYTES;
   const isExempt = bytes <= SMALL_RESULT_BYTES || (isInline && ignoresMemory);
-  if (!isExempt && (await reserveMemory(redis, bytes)).kind === 'full') {
-    return { kind: 'memory_limit', bytes };
-  }
+  if (!isExempt && !(await hasRoomFor(redis, task, bytes))) return { kind: 'memory_limit', bytes };
   const note = hasFiles || files ? { omitted: 'binary_data' } : undefined;
   if (isInline && !files) {
     const value = note || hasStubKey(result) ? toStub({ value: result, ...note }) : result;
@@ -75,6 +76,7 @@ export async function prepareResult(
   }
   const inner = claims ?? claimsWithin(result);
   const kept = files && (await storeReturnedFiles(redis, files));
+  if (kept?.filesError) await noteIncident(redis, task.queueId, 'omitted:files_missing');
   const ttlMs = await readLifetime(redis, task);
   await extendPayloads(redis, claimsOfStub(kept), ttlMs);
   const until = currentTime() + ttlMs;
@@ -86,6 +88,22 @@ export async function prepareResult(
     kind: 'prepared',
     stored: { result: toStub(stub), claims: [...claimsOfStub(stub), ...inner] },
   };
+}
+
+async function hasRoomFor(redis: RedisClient, task: TaskName, bytes: number): Promise<boolean> {
+  if ((await reserveMemory(redis, bytes)).kind === 'reserved') return true;
+  const child = parseMembership((await readTask(redis, task, 'membership')).membership);
+  return child !== undefined && (await keepsEveryResult(redis, child));
+}
+
+/** Returns the marker that replaces a result, and raises the alert for it. */
+export async function omitResult(
+  redis: RedisClient,
+  { queueId }: TaskName,
+  reason: (typeof OMISSION_INCIDENTS)[number],
+): Promise<StoredResult> {
+  await noteIncident(redis, queueId, `omitted:${reason}`);
+  return omitted(reason);
 }
 
 /**
@@ -163,9 +181,13 @@ export async function prepareOutput(
     const record = await readTask(redis, task, ...COMPLETION, 'membership', 'callbacks');
     if (isCompleted(record)) return undefined;
     if (!hasStatusUrl && !record.membership && !record.callbacks) {
-      return omitted(bytes > MAX_INLINE_BYTES ? 'not_requested' : 'memory_limit');
+      return await omitResult(
+        redis,
+        task,
+        bytes > MAX_INLINE_BYTES ? 'not_requested' : 'memory_limit',
+      );
     }
-    if (bytes > MAX_PAYLOAD_BYTES) return omitted('too_large');
+    if (bytes > MAX_PAYLOAD_BYTES) return await omitResult(redis, task, 'too_large');
   }
   const result = JSON.parse(json) as Json;
   const claims = json.includes(CLAIM_PREFIX)
@@ -173,7 +195,9 @@ export async function prepareOutput(
     : undefined;
   const options = { ignoresMemory: isAlwaysKept, hasFiles, files };
   const prepared = await prepareResult(redis, task, { result, claims }, options);
-  return prepared.kind === 'prepared' ? prepared.stored : omitted(prepared.kind);
+  return prepared.kind === 'prepared'
+    ? prepared.stored
+    : await omitResult(redis, task, prepared.kind);
 }
 
 /**

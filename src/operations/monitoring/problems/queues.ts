@@ -25,6 +25,7 @@ import {
   type RuleResult,
   type SubjectResult,
 } from './kind';
+import { isWaitingForMemory, memoryHold, omittedResults } from './results';
 
 /** The problems of a queue. */
 export const QUEUE_PROBLEMS = {
@@ -72,6 +73,15 @@ export const QUEUE_PROBLEMS = {
     doctor: { level: 'warning', check: 'quota_hold' },
     queueStatus: 'Quota hold',
   },
+  memory_hold: {
+    severity: 'critical',
+    ...perQueue(memoryHold),
+    description: 'Tasks wait because Redis is too full for their results',
+    alert: { label: 'Held by Memory' },
+    metric: { name: 'queue_memory_hold' },
+    doctor: { level: 'warning', check: 'memory_hold' },
+    queueStatus: 'Memory hold',
+  },
   failing: {
     severity: 'critical',
     ...perQueue(failing),
@@ -92,6 +102,15 @@ export const QUEUE_PROBLEMS = {
     description: 'Tasks were dead-lettered, other than those that a user stopped',
     alert: { label: 'Dead Letters', unit: 'All its dead letters' },
     queueStatus: 'Dead letters',
+  },
+  results_omitted: {
+    severity: 'warning',
+    ...perQueue(omittedResults),
+    description:
+      'The result of a task was too large, or could not be stored, in the last ten minutes',
+    alert: { label: 'Results Omitted', unit: 'Omitted results so far' },
+    metric: { name: 'queue_results_omitted' },
+    doctor: { level: 'warning', check: 'results_omitted' },
   },
   worker_mistake: {
     severity: 'warning',
@@ -500,14 +519,15 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, previous }: RuleCont
     hint: "The consumers are not starting tasks. Either running executions occupy all concurrency slots or their tenant's limit (see Executions in n8n), or the process is hung. agent-swarm doctor compares Parallel Tasks with worker concurrency.",
   };
   if (seen.paused) return { ...common, condition: 'ok', text: pausedSince(queue, seen.paused) };
-  if (ready === 0 || consumers === 0) return { ...common, condition: 'ok' };
+  if (ready === 0 || consumers === 0 || isWaitingForMemory(seen, snapshot.at))
+    return { ...common, condition: 'ok' };
   const before = previous?.queues.find((one) => one.queue === queue && one.vhost === vhost);
   if (ready === undefined || consumers === undefined || !before || !snapshot.sources.redis.ok) {
     return { ...common, condition: 'unknown' };
   }
-  // Any change in the queue's task counters means progress: a task was received or has ended. Ignore callback counters.
+  // Any change in the queue's task counters means progress: a task was received or has ended. Ignore other counters.
   const ofTasks = (all: LifetimeCounts) =>
-    JSON.stringify(Object.entries(all).filter(([name]) => !name.startsWith('callbacks_')));
+    JSON.stringify(Object.entries(all).filter(([name]) => !/^(callbacks_|repairs)/.test(name)));
   const hasProgress = ofTasks(counts) !== ofTasks(before.counts);
   if (hasProgress) return { ...common, condition: 'ok' };
   const text = `Queue "${queue}" is stalled with ${counted(ready, 'task')}.`;

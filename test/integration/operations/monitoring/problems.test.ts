@@ -96,6 +96,8 @@ const CASES: Record<ProblemType, Partial<Snapshot>> = {
       },
     ],
   }),
+  memory_hold: queue({ counts: { memory_wait: 1, memory_wait_at: 9e12 } }),
+  results_omitted: queue({ counts: { 'omitted:too_large': 2, 'omitted:too_large_at': 9e12 } }),
   quota_hold: queue({
     holds: [
       {

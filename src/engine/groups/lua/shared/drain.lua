@@ -3,12 +3,14 @@
 -- `GROUP_KEYS`.
 --
 -- `expire_if_drained()` returns whether it has shortened the group's TTL.
+-- include base/redis/clock
 -- include base/redis/fields
 local function expire_if_drained()
   local group = read_fields(KEY.group, 'draining', 'total', 'remember_ms')
   if group.draining ~= '1' then return false end
   local ended = redis.call('HLEN', KEY.completions) + redis.call('HLEN', KEY.unpublished)
-  if ended < tonumber(group.total) then return false end
+  -- A group that closed during its registration lacks its last child, and has published none.
+  if ended < tonumber(group.total) and redis.call('HEXISTS', KEY.children, int(group.total - 1)) == 1 then return false end
   redis.call('HDEL', KEY.group, 'draining')
   for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, group.remember_ms) end
   return true
