@@ -188,6 +188,7 @@ export {
   MAX_ROUNDS,
   type Origin,
 } from './engine/dispatch/request';
+export { markHandled } from './engine/deadLetters/repairs';
 export { awaitGroup } from './engine/groups/awaitGroup';
 export type { ChildRequest } from './engine/groups/children';
 export { takeGroup } from './engine/groups/continuation';

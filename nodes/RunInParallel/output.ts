@@ -1,6 +1,8 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
+import { markHandled } from '../../src/internal';
 import { type GroupOrItems, withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
+import { requireRedis } from '../AgentSwarm/credentials';
 import { withResultFiles } from '../AgentSwarm/resultFiles';
 import { failIfUnhandled } from '../lib/executions/unhandledFailures';
 import { behaviourOf } from '../lib/forms/versions';
@@ -24,6 +26,21 @@ export function outputsOf(
     return [done, withInputFiles(context, failed)];
   }
   return [parts.flatMap((part) => (Array.isArray(part) ? part : everyChild(context, part)))];
+}
+
+/** Marks the dead letters of the rows that a connected Failed output receives, so that they are not reported as a problem. */
+export async function noteHandled(
+  context: IExecuteFunctions,
+  groups: readonly EndedGroup[],
+): Promise<void> {
+  if (!behaviourOf(context.getNode()).hasFailedOutput || !isConnected(context, FAILED)) return;
+  for (const group of groups) {
+    const dead = childrenOf(group, 'failed').filter(({ json }) => json.state === 'dead_lettered');
+    const indexes = dead.map(({ json }) => json.index);
+    const withRedis = await requireRedis(context);
+    // The marks only change what is displayed, so they must not fail the node.
+    await withRedis((redis) => markHandled(redis, group.id, indexes)).catch(() => undefined);
+  }
 }
 
 const everyChild = (context: IExecuteFunctions, { children, waitsForAll }: EndedGroup) =>

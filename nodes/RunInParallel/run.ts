@@ -26,7 +26,7 @@ import { continueEarlierRuns, recordReceived, showTaken } from './earlierRuns';
 import { checkTest, requireWorker, showWarnings } from './editorTest';
 import { failedItems } from './failures';
 import { checkResults } from './nextNodes';
-import { outputsOf } from './output';
+import { noteHandled, outputsOf } from './output';
 import { showRunning } from './progress';
 import { sender } from './send';
 import { StopGuard } from './stopGuard';
@@ -122,6 +122,7 @@ async function sendAndCollect(
     collect(run, group, plans.get(group)),
   );
   await recordReceived(context, withoutItems(ended));
+  await noteHandled(context, withoutItems(ended));
   showSummary(context, withoutItems(ended));
   const outputs = outputsOf(context, ended);
   const data = withoutItems(planned).flatMap(({ children }) => children.map((child) => child.data));

@@ -33,6 +33,9 @@ export class Keys {
     `${this.ofQueue(queueId)}:answers:${short(key)}`;
   /** Hash: a task's journal of steps. `grantLease.lua` derives this key and `answers` from the task's key. */
   readonly steps = (queueId: string, key: string) => `${this.ofQueue(queueId)}:steps:${short(key)}`;
+  /** Hash: what has become of a task's dead letters. `shared/deadMarks.lua` describes it, and derives the same name. */
+  readonly deadMarks = (queueId: string, key: string) =>
+    `${this.ofQueue(queueId)}:dead-marks:${short(key)}`;
   /** Set: holds the remaining IDs of a task's fan-out groups once the task's `child_groups` field is full. */
   readonly furtherGroups = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:further-groups:${short(key)}`;
@@ -275,7 +278,7 @@ export class Keys {
       /**
        * Each `RegisteredChild` (JSON). Also `tasks:<index>` (see `admitChild.lua`), `usage:<index>` (see
        * `addNestedUsage.lua`), `marks:<n>` (see `shared/marks.lua`), and `replaying:<index>` and `replayed:<index>`
-       * (see `shared/replays.lua`), and `late:<index>` (see `endChild.lua`).
+       * (see `shared/replays.lua`), and `late:<index>` and `dead:<index>` (see `endChild.lua`).
        */
       children: `${base}:children`,
       /** The messages that have not been published yet. */

@@ -22,6 +22,7 @@ import {
   readWholeDeadLetter,
 } from './deadLetter';
 import { DeadLetterIndex } from './deadLetterIndex';
+import { withRepairs } from './repairs';
 import { scanDeadLetters } from './scan';
 import { type LeftAlone, SourceFilter } from './sources';
 
@@ -95,7 +96,7 @@ export async function browse(
   options: BrowseOptions,
 ): Promise<Browsed<DeadLetterSummary>> {
   const source = (await currentIndex(queue)) ?? inQueue(queue);
-  return await browseIn(queue, source, options, (summary) => summary);
+  return await marked(queue, await browseIn(queue, source, options, (summary) => summary));
 }
 
 /**
@@ -125,13 +126,23 @@ export async function browseForDisplay(
   if (!index) return await browseQueue(queue, options);
   const browsed = await browseIn(queue, index, options, (summary) => summary);
   const whole = await index.readWhole(browsed.deadLetters);
-  return { ...browsed, deadLetters: browsed.deadLetters.map((one, at) => whole[at] ?? one) };
+  const deadLetters = browsed.deadLetters.map((one, at) => whole[at] ?? one);
+  return await marked(queue, { ...browsed, deadLetters });
 }
 
-const browseQueue = (queue: DeadLetterQueue, options: BrowseOptions) =>
-  browseIn(queue, inQueue(queue), options, (summary, message) =>
-    readWholeDeadLetter(message, summary),
-  );
+async function browseQueue(queue: DeadLetterQueue, options: BrowseOptions) {
+  const readWhole = (summary: DeadLetterSummary, message: Delivery) =>
+    readWholeDeadLetter(message, summary);
+  return await marked(queue, await browseIn(queue, inQueue(queue), options, readWhole));
+}
+
+const marked = async <Found extends DeadLetterSummary>(
+  queue: DeadLetterQueue,
+  browsed: Browsed<Found>,
+): Promise<Browsed<Found>> => ({
+  ...browsed,
+  deadLetters: await withRepairs(queue, browsed.deadLetters),
+});
 
 /** Like `browseWhole`, but includes the raw messages. The index does not store them, so this always scans the queue. */
 export async function copyDeadLetters(

@@ -117,6 +117,10 @@ export interface DeadLetterSummary
   /** A label shared by all dead letters that failed in the same way: see `causeOf`. */
   readonly cause: string;
   readonly bytes: number;
+  /** Set if a task with the same key, tenant and content has succeeded since. Replay skips the dead letter. */
+  readonly resolved?: true;
+  /** Set if the task has left Run in Parallel through a connected Failed output. */
+  readonly handled?: true;
 }
 
 /** The parts of a delivery that are needed to parse it as a dead letter. */

@@ -38,6 +38,7 @@ import {
   readDeadLetter,
 } from './deadLetter';
 import { deadExecutionsOf, stopOpenExecutions } from './openExecutions';
+import { readRepair } from './repairs';
 import { type ActControl, scanDeadLetters } from './scan';
 import { type LeftAlone, SourceFilter } from './sources';
 import { isSuperseded } from './superseded';
@@ -107,7 +108,7 @@ export interface ReplayControl extends ActControl<Progress> {
  * for the result: see `groups/reopen.ts`.
  *
  * Two kinds of dead letter stay in the queue while the replay continues:
- * - The task has already succeeded, for example after a manual retry in n8n. The consumer would drop it as a duplicate.
+ * - The task has already succeeded, for example after a manual retry in n8n. It must not run twice.
  * - The message cannot be sent, for example because the `edit` option makes it invalid.
  *
  * Any publisher can write to a dead-letter queue, so this package's headers are trusted only if they are signed.
@@ -359,14 +360,21 @@ class Replay {
 
   private async isDone(
     delivery: Delivery,
-    { key }: DeadLetterSummary,
+    { id, key }: DeadLetterSummary,
     queue: string,
   ): Promise<boolean> {
     // Skip the check for an already completed task if the replay edits the content, because the edited task is not a
     // duplicate.
     const fingerprint = this.settings.edit ? undefined : deadLetterFingerprint(delivery);
     if (key === null || fingerprint === undefined) return false;
-    return await this.swarm.isDone(queue, key, fingerprint);
+    if (await this.swarm.isDone(queue, key, fingerprint)) return true;
+    // The mark outlasts the task's record.
+    const { queueId } = this.swarm.queues.get(queue) ?? {};
+    if (queueId === undefined) return false;
+    const { resolved } = await this.queue.withRedis((redis) =>
+      readRepair(redis, { queueId, key }, id),
+    );
+    return resolved === true;
   }
 
   private async isSuperseded(delivery: Delivery, summary: DeadLetterSummary): Promise<boolean> {

@@ -71,6 +71,8 @@ export type DropReason = keyof typeof DROPPED;
 interface ReportedEnd extends ChildCompletion {
   /** The ID of the child's dead letter. The group ignores a dead letter that has been replayed: see `reopen.ts`. */
   readonly deadId?: string | undefined;
+  /** The task that has that dead letter. */
+  readonly task?: TaskName | undefined;
   readonly abandonsReplay?: boolean;
 }
 
@@ -153,7 +155,7 @@ export class GroupProgress {
     }
     if (state !== 'dead_lettered' && state !== 'canceled') return;
     const deadId = record.deadLetterId;
-    await this.count(child, { end: state, reason, message: error, usage, span, deadId });
+    await this.count(child, { end: state, reason, message: error, usage, span, deadId, task });
   }
 
   /** Records the end of a join task in its group. Does nothing if the task has not ended. */
@@ -171,7 +173,7 @@ export class GroupProgress {
   async count(child: GroupMembership, ended: ReportedEnd, result?: Json): Promise<number> {
     const { redis } = this;
     const { group, nonce, index } = child;
-    const { usage, span, deadId, abandonsReplay = false, ...known } = ended;
+    const { usage, span, deadId, task, abandonsReplay = false, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
     const [, queueId, ttlMs = 0, isDrained, keptMs = 0] = await this.wait(() =>
@@ -181,6 +183,7 @@ export class GroupProgress {
         ending: end,
         completion: JSON.stringify({ ...completion, usage, span }),
         deadId,
+        deadTask: task && deadId && JSON.stringify([task.queueId, task.key, deadId]),
         abandonsReplay,
         result: result === undefined ? '' : JSON.stringify(result),
       }),
@@ -242,6 +245,7 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
     ending: lua.choice<ChildEnd>(),
     completion: lua.text,
     deadId: lua.optional(lua.text),
+    deadTask: lua.optional(lua.text),
     abandonsReplay: lua.flag,
     result: lua.text,
   },

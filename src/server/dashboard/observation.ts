@@ -1,6 +1,9 @@
+import { sum } from '../../base/core/format';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { type RedisClient, withRedisOf } from '../../base/redis/client';
-import { browseForDisplay } from '../../engine/deadLetters/browse';
+import { browse, browseForDisplay, DeadLetterCounts } from '../../engine/deadLetters/browse';
+import type { DeadLetterQueue } from '../../engine/deadLetters/deadLetter';
+import type { Repair } from '../../engine/deadLetters/repairs';
 import { registeredQueues } from '../../engine/queues/queues';
 import { listTasks } from '../../engine/tasks/lists/listTasks';
 import type { TaskRow } from '../../engine/tasks/lists/taskRow';
@@ -74,21 +77,18 @@ export async function observe(
   );
   if (!details) return { ...NO_DETAILS, snapshot, deadLetters: new Map() };
   const countCauses = async ({ queueId, deadQueue, deadLetters = 0, counts }: QueueSnapshot) => {
+    const sharing = snapshot.queues.filter((one) => one.deadQueue === deadQueue);
+    const repairs = sum(sharing.map((one) => one.counts.repairs ?? 0));
     const version = JSON.stringify([
       deadLetters,
       Object.entries(counts).filter(([name]) => name.startsWith('dead:')),
+      repairs,
     ]);
     const known = previous?.deadLetters.get(queueId);
     if (known?.version === version || deadLetters > MAX_COUNTED) return known;
-    const found = await browseForDisplay(
-      { broker, queue: deadQueue, withRedis: withRedisOf(redis) },
-      { limit: MAX_CHECKED },
-    ).catch(() => undefined);
-    if (!found) return known;
-    const { causes, reason } = found.groups;
-    const topCause = causes.find(({ cause }) => !cause.endsWith('(canceled_by_user)'));
-    const subtasks = subtasksAmong(found.deadLetters);
-    return { version, stopped: reason.canceled_by_user ?? 0, topCause, subtasks };
+    const source = { broker, queue: deadQueue, withRedis: withRedisOf(redis) };
+    const scan = await scanCauses(source, repairs > 0).catch(() => undefined);
+    return scan ? { version, ...scan } : known;
   };
   // The causes are cached until the dead letters change. A group can close at any time, so recount `tooLate` each time.
   const withTooLate = async (causes: DeadLetterCauses | undefined) => {
@@ -102,6 +102,25 @@ export async function observe(
     async (queue) => await withTooLate(await countCauses(queue)),
   );
   return { ...details, snapshot, deadLetters };
+}
+
+/** @param mayHaveRepairs whether any dead letter of the queue has ever been marked */
+async function scanCauses(
+  source: DeadLetterQueue,
+  mayHaveRepairs: boolean,
+): Promise<Omit<DeadLetterCauses, 'version'>> {
+  const oldest = await browseForDisplay(source, { limit: MAX_CHECKED });
+  const all = mayHaveRepairs ? (await browse(source, { limit: MAX_COUNTED })).deadLetters : [];
+  const isOpen = ({ resolved, handled }: Repair) => !resolved && !handled;
+  const open = new DeadLetterCounts();
+  for (const one of all.filter(isOpen)) open.add(one);
+  const { causes, reason } = mayHaveRepairs ? open.groups : oldest.groups;
+  return {
+    stopped: reason.canceled_by_user ?? 0,
+    repaired: all.filter((one) => !isOpen(one)).length,
+    topCause: causes.find(({ cause }) => !cause.endsWith('(canceled_by_user)')),
+    subtasks: subtasksAmong(oldest.deadLetters.filter(isOpen)),
+  };
 }
 
 const LAST_RETRY = { state: 'retrying', order: 'desc', limit: 1, mayReadInput: false } as const;

@@ -70,7 +70,8 @@ export const getManyDeadLettersOperation = deadQueueOperation({
       : SIMPLE_FIELDS;
     return deadLetters.map((deadLetter) => {
       if (!simple || isTool(context)) return trimForTool(context, deadLetter, FOR_AGENTS);
-      return Object.fromEntries(names.map((name) => [name, deadLetter[name]]));
+      const marks = (['resolved', 'handled'] as const).filter((name) => deadLetter[name]);
+      return Object.fromEntries([...names, ...marks].map((name) => [name, deadLetter[name]]));
     });
   },
 });

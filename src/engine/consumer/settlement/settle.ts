@@ -300,7 +300,10 @@ export class Settlement {
     const deadId = deadLetterIdOf(delivery, queue);
     await publisher.deadLetter(delivery, { deadId, reason, failure });
     const child = parseMembership(delivery.headers[HEADER.child]);
-    if (child) await groupProgress.count(child, { end: 'dead_lettered', reason, message, deadId });
+    if (child) {
+      const task = { queueId, key: String(delivery.headers[HEADER.idempotencyKey]) };
+      await groupProgress.count(child, { end: 'dead_lettered', reason, message, deadId, task });
+    }
     await callbacks.refused(delivery.headers, deadId, cause);
     unmarkAccepted(redis, queueId, delivery);
     ack(delivery.tag);

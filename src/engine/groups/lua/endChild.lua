@@ -8,6 +8,7 @@
 --
 -- ARG.completion: the `ChildCompletion` (JSON)
 -- ARG.deadId: the ID of the child's dead letter, if it has one
+-- ARG.deadTask: `[queueId, key, deadId]` (JSON). An awaited group keeps it as `dead:<index>` in `children`.
 -- ARG.abandonsReplay: count the dead letter only if the child was reopened for it and no replay was confirmed
 -- ARG.result: the child's result (JSON; '' for none)
 -- Reply:
@@ -25,6 +26,7 @@ local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'writer', 'j
   'waits_for_memory', 'remember_ms')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
 local is_closed, kept_ms = group.state == 'closed', 0
+local is_awaited = string.find(group.queue_id, '^installation|')
 local function reply(kind)
   local is_drained = is_closed and expire_if_drained()
   local ttl = redis.call('PTTL', KEY.group)
@@ -71,7 +73,7 @@ if not is_first and ARG.ending == 'done' then
 end
 if takes_result and ARG.result ~= '' then
   redis.call('HSET', KEY.results, ARG.index, ARG.result)
-  if group.waits_for_memory and string.find(group.queue_id, '^installation|') then kept_ms = tonumber(group.remember_ms) end
+  if group.waits_for_memory and is_awaited then kept_ms = tonumber(group.remember_ms) end
   local first_field = string.match(ARG.result, '^{"agent_swarm_result":{"(%a+)"')
   if first_field == 'claim' or first_field == 'files' then redis.call('HSET', KEY.group, 'has_payloads', 1) end
 end
@@ -89,6 +91,7 @@ if not is_first then
   return reply('already')
 end
 redis.call('HDEL', KEY.unpublished, ARG.index)
+if ARG.deadTask and is_awaited then redis.call('HSET', KEY.children, 'dead:' .. ARG.index, ARG.deadTask) end
 -- A replay that the group stopped waiting for keeps the mark of a failure, so that the dashboard lists it as a problem.
 local is_too_late = is_closed and ARG.ending == 'done' and redis.call('HGET', KEY.children, replayed_field)
 mark_child(KEY.children, ARG.index, is_too_late and 'dead_lettered' or ARG.ending)

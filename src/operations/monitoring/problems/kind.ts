@@ -44,6 +44,8 @@ export interface RuleContext {
 export interface DeadLetterScan {
   /** Number of dead letters whose execution a user stopped. These are not reported as a problem. */
   readonly stopped: number;
+  /** Number of the others that are resolved or handled, and so are no problem either. */
+  readonly repaired?: number;
   readonly topCause: CauseCount | undefined;
   /** How many of the dead letters are known to be subtasks whose parent no longer waits. */
   readonly tooLate?: number;

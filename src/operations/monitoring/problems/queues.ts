@@ -459,8 +459,8 @@ function wordingOfDeadLetters(
   { queueId, queue, deadQueue, deadLetters: level = 0 }: QueueSnapshot,
   { deadLetters: scans }: RuleContext,
 ): Wording & { readonly value: number } {
-  const { stopped = 0, topCause: top, tooLate = 0 } = scans?.get(queueId) ?? {};
-  const value = level - stopped;
+  const { stopped = 0, repaired = 0, topCause: top, tooLate = 0 } = scans?.get(queueId) ?? {};
+  const value = level - stopped - repaired;
   return {
     value,
     text: `Queue "${queue}" has ${counted(value, 'dead letter')}.`,

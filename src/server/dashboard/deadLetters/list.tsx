@@ -213,7 +213,16 @@ const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate,
           {
             title: 'Task',
             kind: 'name',
-            cell: ({ id, key, name, task_id: taskId, intent, queue: source }) => (
+            cell: ({
+              id,
+              key,
+              name,
+              task_id: taskId,
+              intent,
+              queue: source,
+              resolved,
+              handled,
+            }) => (
               <>
                 <a
                   href={link('task', {
@@ -229,7 +238,9 @@ const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate,
                     .filter((part) => part && part !== name)
                     .join(' · ')}
                 </small>
-                {tooLate.has(id) && <small>The parent will not get the result</small>}
+                {resolved && <small class="ink done">Resolved: the task has succeeded since</small>}
+                {handled && !resolved && <small>Handled: the Failed output has received it</small>}
+                {tooLate.has(id) && !resolved && <small>The parent will not get the result</small>}
               </>
             ),
           },

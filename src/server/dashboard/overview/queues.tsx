@@ -102,15 +102,16 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
             title: QUEUE_COLUMNS.deadLetters,
             kind: 'number',
             cell: ({ queueId, queue, deadLetters: count }) => {
-              const stopped = deadLetters.get(queueId)?.stopped ?? 0;
+              const { stopped = 0, repaired = 0 } = deadLetters.get(queueId) ?? {};
               return (
                 <>
                   <Count
                     value={count}
                     href={link('dead-letters', { queue })}
-                    tone={count !== stopped && 'dead'}
+                    tone={count !== stopped + repaired && 'dead'}
                   />
                   {stopped > 0 && <small> {figure(stopped)} stopped</small>}
+                  {repaired > 0 && <small> {figure(repaired)} resolved or handled</small>}
                 </>
               );
             },

@@ -183,6 +183,7 @@ describe('document-pipeline.json', () => {
   const FILE = 'document-pipeline.json';
   const titleIn = (text: string) => /document "(\w+)"/.exec(text)?.[1];
   let postgres: CredentialReference;
+  let workflow: Awaited<ReturnType<typeof examples.publish>>;
   let sql: (query: string) => Promise<string[][]>;
   beforeAll(async () => {
     const server = await shared('postgres');
@@ -194,7 +195,7 @@ describe('document-pipeline.json', () => {
 
   test('summarises each new database row once, even if the workflow is started twice', async () => {
     world.provider.configure({ answer: ({ text }) => `Summary of ${titleIn(text)}` });
-    const workflow = await examples.publish(FILE, {}, { postgres });
+    workflow = await examples.publish(FILE, {}, { postgres });
     const [first, ...others] = await examples.send(workflow, 'Dispatch');
     expect(others).toEqual([]);
     await examples.resultOf(String(first?.key));
@@ -244,6 +245,15 @@ describe('document-pipeline.json', () => {
       reason: 'dead_lettered_by_workflow',
       message: 'There is no row for pg:documents/999',
     });
+  });
+
+  test('does not send a row again whose task has failed', async () => {
+    await sql("ALTER TABLE documents ADD CHECK (title <> 'Bad' OR summary IS NULL)");
+    await sql("INSERT INTO documents (title, body) VALUES ('Bad', 'Cannot be stored.')");
+    const [sent] = await examples.send(workflow, 'Dispatch');
+    await world.tasks.named(String(sent?.key), 'retrying');
+    expect(await sql("SELECT status FROM documents WHERE title = 'Bad'")).toEqual([['started']]);
+    expect(await examples.send(workflow, 'Dispatch')).toEqual([]);
   });
 });
 

@@ -1,6 +1,7 @@
 -- `end_task(key, state, options)` is the only code that gives a task a final state: `done`, `dead_lettered` or
 -- `canceled`. It deletes the task's journal and cached LLM responses, wakes the deliveries that wait for the task, and
--- schedules its callbacks. Store the result or error first, because each callback holds a snapshot of the record.
+-- schedules its callbacks. A success also resolves its earlier dead letters. Store the result or error first, because
+-- each callback holds a snapshot of the record.
 --
 -- | option | meaning |
 -- |---|---|
@@ -12,6 +13,7 @@
 --
 -- `delete_responses(key, task)` deletes the cached responses, which contain customer data. `task.answers` is the Redis
 -- key of the cache, and is unset if nothing is cached. `delete_steps` does the same for the journal and `task.steps`.
+-- include base/redis/deadMarks
 -- include base/redis/scheduleCallbacks
 -- include base/redis/wakeWaiters
 local function delete_responses(key, task)
@@ -35,5 +37,6 @@ local function end_task(key, state, options)
   if not options.keeps_responses then delete_responses(key, task) end
   if not options.keeps_steps then delete_steps(key, task) end
   if not options.wakes_later then wake_waiters(key, task) end
+  if state == 'done' then resolve_dead_letters(key) end
   if task.callbacks then schedule_callbacks(key, task.callbacks) end
 end

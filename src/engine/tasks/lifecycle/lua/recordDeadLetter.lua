@@ -21,6 +21,7 @@ redis.call('HSET', KEY.task, 'fence', ARG.fence, 'dead_id', ARG.deadId, 'reason'
 -- Restore the message ID if Redis had lost the task record. Publishing the dead letter may still fail. RabbitMQ then
 -- redelivers the original message, which must be recognised by its ID so that the publish is retried.
 if not task.state then redis.call('HSET', KEY.task, 'id', ARG.messageId) end
+note_dead_letter(KEY.task, ARG.deadId)
 local is_json, failure = pcall(cjson.decode, ARG.failure)
 if is_json and type(failure) == 'table' and failure.message then
   redis.call('HSET', KEY.task, 'error', failure.message)
