@@ -201,7 +201,7 @@ export {
   groupIdIn,
 } from './engine/groups/fanOut';
 export { FullWorker } from './engine/groups/fullWorkers';
-export { type ChildReport, getChildren, getGroup } from './engine/groups/get';
+export { type ChildReport, findBudgetWait, getChildren, getGroup } from './engine/groups/get';
 export { handOff, type HandOffWork } from './engine/groups/handOff';
 export { tenantMark } from './engine/groups/parent';
 export type { TakenResult } from './engine/groups/progress';
@@ -369,7 +369,12 @@ export {
 } from './engine/tasks/records/created';
 export { readPercent, reportProgress } from './engine/tasks/records/taskProgress';
 export type { CostPeriod } from './llm/costReports/dateRange';
-export { formatCost, formatDollars, formatNames } from './llm/costReports/format';
+export {
+  formatCost,
+  formatDollars,
+  formatNames,
+  wordingOfBudgetWait,
+} from './llm/costReports/format';
 export { type RangeReport, readCostRange, warningsAbout } from './llm/costReports/rangeReport';
 export { endpointNamed, withoutModelsPrefix } from './llm/prices/priceList';
 export type { OwnPrices } from './llm/prices/tariffs';

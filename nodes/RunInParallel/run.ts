@@ -30,7 +30,7 @@ import { noteHandled, outputsOf } from './output';
 import { showRunning } from './progress';
 import { sender } from './send';
 import { StopGuard } from './stopGuard';
-import { showSummary } from './summary';
+import { showBudgetWait, showSummary } from './summary';
 import { staysSuspended, takeOrSuspend, wasSuspended } from './suspend';
 import type { SentGroup } from './types';
 import { renewsFailure } from '../lib/executions/unhandledFailures';
@@ -124,6 +124,7 @@ async function sendAndCollect(
   await recordReceived(context, withoutItems(ended));
   await noteHandled(context, withoutItems(ended));
   showSummary(context, withoutItems(ended));
+  await showBudgetWait(context, withoutItems(ended));
   const outputs = outputsOf(context, ended);
   const data = withoutItems(planned).flatMap(({ children }) => children.map((child) => child.data));
   checkResults(context, data, outputs[0] ?? []);

@@ -1,6 +1,14 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { figure, formatCost, nameOfStep, sumUsage } from '../../src/internal';
+import {
+  figure,
+  findBudgetWait,
+  formatCost,
+  nameOfStep,
+  sumUsage,
+  wordingOfBudgetWait,
+} from '../../src/internal';
+import { requireRedis } from '../AgentSwarm/credentials';
 import { hintOnce } from '../lib/forms/hints';
 import { outputsRows } from '../lib/forms/parallelOutput';
 import type { EndedGroup } from './collect';
@@ -56,4 +64,18 @@ export function showSummary(context: IExecuteFunctions, groups: readonly EndedGr
   } else if (empty[0]) {
     hintOnce(context, empty[0].message);
   }
+}
+
+/** Warns if a budget has kept the tasks' LLM requests from running in parallel. */
+export async function showBudgetWait(
+  context: IExecuteFunctions,
+  groups: readonly EndedGroup[],
+): Promise<void> {
+  const group = groups.find(({ usage }) => usage);
+  if (!group) return;
+  const withRedis = await requireRedis(context);
+  const wait = await withRedis((redis) => findBudgetWait(redis, group.id)).catch(() => undefined);
+  if (!wait) return;
+  const { text, detail, hint } = wordingOfBudgetWait(wait);
+  hintOnce(context, `${text} ${detail} ${hint}`, 'warning');
 }

@@ -428,7 +428,7 @@ export class Keys {
   readonly gateway = (urlHash: string) => `${this.base}:gateway:${urlHash}`;
   /** String: the listed model that last responded under a deployment's or alias's name. See `aliases.ts`. */
   readonly alias = (hash: string) => `${this.base}:alias:${hash}`;
-  /** Hash: like the ledger of a swarm, for the assumed cost of its unpriced requests. */
+  /** Hash: like the ledger of a swarm, for what only its budget counts: see `PaidCall.assumed`. */
   readonly assumedOfSwarm = (swarm: string) => `${this.base}:assumed-cost:{${swarm}}`;
 
   /**

@@ -207,7 +207,7 @@ const FIELDS = {
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** The cost in `usage`, in billionths of a dollar. */
   cost: counter(`${USED}cost`),
-  /** What budgets have counted for the unpriced requests, in the same unit. */
+  /** What budgets have counted besides that, for unpriced and aborted requests, in the same unit. */
   assumedCost: counter('assumed_cost'),
   /**
    * The nodes after a Wait node that may incur untracked costs, and the fencing token of the attempt that listed them.

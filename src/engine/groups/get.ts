@@ -6,6 +6,8 @@ import { reportUsageOf, usageIn, type UsageReport } from '../../base/domain/usag
 import type { Json } from '../../base/core/json';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
+import { type BudgetWait, readBudgetWait } from '../../llm/spending/budgetWaits';
+import { readLineage } from '../../llm/spending/swarmLedger';
 import { withHoldNote } from './holdNotes';
 import { type ChildCompletion, DROPPED } from './progress';
 import { withResults } from './results';
@@ -92,6 +94,16 @@ export async function getGroup(redis: RedisClient, id: string): Promise<GroupRep
     ...(usage && { usage }),
     ...(swarmUsage && { swarm_usage: swarmUsage }),
   };
+}
+
+/** Returns the budget that has made the LLM requests of a group's swarm wait for each other, if any. */
+export async function findBudgetWait(
+  redis: RedisClient,
+  id: string,
+): Promise<BudgetWait | undefined> {
+  const { nonce = '' } = await readGroupRecord(redis, id, 'nonce');
+  const lineage = await readLineage(redis, { group: id, nonce });
+  return lineage && (await readBudgetWait(redis, lineage.swarm));
 }
 
 /**

@@ -9,12 +9,14 @@ import {
 } from '../../llm/prices/pricing';
 import type { CallUsage, ModelRequest } from '../../llm/providers/llmRequest';
 import {
+  type Budget,
   type BudgetReservation,
   type BudgetResult,
   releaseBudgets,
   type ReservationWait,
   waitForBudgets,
 } from '../../llm/spending/budgets';
+import { noteBudgetWait } from '../../llm/spending/budgetWaits';
 import { type InFlightRequest, trackRequest } from '../../llm/spending/inFlight';
 import { dayIn } from '../../llm/spending/periods';
 import { type Amounts, type PaidCall, recordNotSent } from '../../llm/spending/recordCosts';
@@ -109,12 +111,14 @@ export class RequestCosts {
    */
   async reserve(request: ModelRequest, wait: ReservationWait): Promise<Charge> {
     const { options } = this;
-    return await this.withBudgets(wait, async (budgets) => {
+    return await this.withBudgets(wait, async (budgets, swarms) => {
       options.check?.(budgets);
       const required = budgets.length > 0 ? request : undefined;
       const pricing = await loadPricing({ ...options, required });
       const reserved =
-        budgets.length > 0 ? await this.reserveMost(request, budgets, pricing, wait) : undefined;
+        budgets.length > 0
+          ? await this.reserveMost(request, { budgets, swarms }, pricing, wait)
+          : undefined;
       const payers = this.payersOf(request.model, reserved?.reservation);
       return new Charge(options.withRedis, request, pricing, reserved, payers);
     });
@@ -163,17 +167,17 @@ export class RequestCosts {
 
   private async withBudgets<T>(
     wait: ReservationWait,
-    use: (budgets: readonly AppliedBudget[]) => Promise<T>,
+    use: (budgets: readonly AppliedBudget[], swarms: readonly string[]) => Promise<T>,
   ): Promise<T> {
     const { options } = this;
     const ofSwarms = await this.swarmBudgets(wait);
     try {
-      return await use([...ofSwarms.budgets, ...this.budgets]);
+      return await use([...ofSwarms.budgets, ...this.budgets], ofSwarms.swarms);
     } catch (error) {
       // `reportRefusal` acts on every task in the batch. Skip it if the tasks belong to several swarms (fan-out trees)
       // and a swarm budget applies: one swarm's overspending must not end another swarm's tasks. The error is still
       // thrown, so each task is retried on its own.
-      const isOfOne = !ofSwarms.areSeveral || ofSwarms.budgets.length === 0;
+      const isOfOne = ofSwarms.swarms.length <= 1 || ofSwarms.budgets.length === 0;
       if (error instanceof BudgetRefusal && isOfOne) {
         await reportRefusal(options.withRedis, options.tasks, error);
       }
@@ -189,7 +193,7 @@ export class RequestCosts {
     const { withRedis, tasks, budgets } = this.options;
     const own = swarmSettings(budgets);
     const { swarm } = this;
-    if (tasks.length === 0 && swarm === undefined) return { budgets: [], areSeveral: false };
+    if (tasks.length === 0 && swarm === undefined) return { budgets: [], swarms: [] };
     const read = () =>
       withRedis((redis) =>
         Promise.all(
@@ -204,7 +208,7 @@ export class RequestCosts {
       .sort((a, b) => b.limit - a.limit);
     return {
       budgets: [...new Map(highestFirst.map((budget) => [budget.name, budget])).values()],
-      areSeveral: new Set(swarms.map((one) => one.swarm)).size > 1,
+      swarms: [...new Set(swarms.map((one) => one.swarm))],
     };
   }
 
@@ -246,7 +250,10 @@ export class RequestCosts {
    */
   private async reserveMost(
     request: ModelRequest,
-    budgets: readonly AppliedBudget[],
+    {
+      budgets,
+      swarms,
+    }: { readonly budgets: readonly AppliedBudget[]; readonly swarms: readonly string[] },
     pricing: Pricing,
     wait: ReservationWait,
   ): Promise<Reserved | undefined> {
@@ -275,7 +282,22 @@ export class RequestCosts {
     // Normally the budget must cover the request's maximum cost (`most`). If the cost has no upper bound, `most` is
     // only a guess, so the budget need only cover the cost of the prompt (`least`).
     const required = isBound ? most : Math.max(least, 1);
-    const asked = { budgets, cost: most, required, timeZone, workflow };
+    const waits = (budget: Budget, left: number) => {
+      // A task's own budget does not hold up the other tasks.
+      if (budget.task) return;
+      const { label, limit } = budget as AppliedBudget;
+      const atOnce = Math.max(1, Math.floor(left / most));
+      const note = {
+        label,
+        limit,
+        reserved: most,
+        atOnce,
+        hasMaximum: request.maxOutput !== undefined,
+      };
+      for (const swarm of swarms)
+        withRedis((redis) => noteBudgetWait(redis, swarm, note)).catch(() => undefined);
+    };
+    const asked = { budgets, cost: most, required, timeZone, workflow, waits };
     const result = await waitForBudgets(withRedis, asked, wait);
     switch (result.kind) {
       case 'reserved': {
@@ -326,7 +348,7 @@ export interface Booking {
   readonly used: Partial<CallUsage>;
   /** Undefined when the cost is not known. */
   readonly price: Price | undefined;
-  /** What an unpriced request counts against budgets, in billionths of a dollar. */
+  /** See `PaidCall.assumed`. */
   readonly assumed?: number | undefined;
 }
 
@@ -352,16 +374,19 @@ export class Charge {
   /**
    * Registers the request as in flight, and estimates its cost. Call this just before sending.
    *
-   * @param expectedOutput the number of output tokens reserved in the rate limit. The cost estimate uses this number if
-   *   the request has no budget reservation.
+   * @param expectedOutput the number of output tokens reserved in the rate limit, on which the estimate is based
    */
   start(expectedOutput: number): void {
     const { request, reserved } = this;
     if (!request.mayBeUnpriced) {
-      const output = reserved?.output ?? expectedOutput;
+      const output = Math.min(expectedOutput, reserved?.output ?? Infinity);
       const used = { input: request.input, output, by: 'estimate' } as const;
-      const price = reserved?.price ?? this.pricing.price(request, used);
-      this.estimate = price ? { used, price: { ...price, isEstimate: true } } : this.unpriced(used);
+      const price = this.pricing.price(request, used) ?? reserved?.price;
+      // Reports show the likely cost. A budget is an upper bound, so it counts all that was reserved.
+      const assumed = price && reserved?.price && Math.max(0, reserved.price.cost - price.cost);
+      this.estimate = price
+        ? { used, price: { ...price, isEstimate: true }, assumed }
+        : this.unpriced(used, reserved?.output);
     }
     this.inFlight = trackRequest(this.withRedis, this.callOf(this.estimate));
   }
@@ -412,12 +437,12 @@ export class Charge {
     };
   }
 
-  private unpriced(used: CallUsage): Booking {
+  private unpriced(used: CallUsage, output = used.output): Booking {
     const { reserved } = this;
     return {
       used,
       price: undefined,
-      assumed: reserved && assumedCost(used.input, used.output ?? reserved.output),
+      assumed: reserved && assumedCost(used.input, output ?? reserved.output),
     };
   }
 }

@@ -1,6 +1,8 @@
 import { counted, figure } from '../../base/core/format';
-import type { UsageReport } from '../../base/domain/usage';
+import { DOLLAR, type UsageReport } from '../../base/domain/usage';
+import type { Wording } from '../../base/domain/wording';
 import { isPriceListOld, oldPriceListWarning } from '../prices/priceListAge';
+import type { BudgetWait } from '../spending/budgetWaits';
 
 const dollarFormat = new Intl.NumberFormat('en', {
   style: 'currency',
@@ -56,4 +58,19 @@ export function priceListWarning(usage: UsageReport | undefined, day?: string): 
   const date = usage?.price_list_date;
   const at = day === undefined ? undefined : Date.parse(day);
   return date !== undefined && isPriceListOld(date, at) ? [oldPriceListWarning(date)] : [];
+}
+
+export function wordingOfBudgetWait({
+  label,
+  limit,
+  reserved,
+  atOnce,
+  hasMaximum,
+}: BudgetWait): Wording {
+  const dollars = (amount: number) => formatDollars(amount / DOLLAR);
+  return {
+    text: `${label} (${dollars(limit)}) lets only ${counted(atOnce, 'LLM request')} run at a time.`,
+    detail: `Each request reserves ${dollars(reserved)}, the most that it may cost.`,
+    hint: `${hasMaximum ? 'Lower' : 'Set'} Maximum Number of Tokens in the chat model's options, or raise the budget.`,
+  };
 }

@@ -60,6 +60,8 @@ export interface ReservationRequest {
   readonly timeZone: string;
   /** Names the workflow's budgets in alerts and on the dashboard, even if no request has been paid for yet. */
   readonly workflow?: { readonly id: string; readonly name: string };
+  /** Called once if the request has to wait for others. `left` is what has not been spent of that budget. */
+  waits?(budget: Budget, left: number): void;
 }
 
 export interface ReservationWait {
@@ -75,7 +77,7 @@ interface Limit extends Pick<Budget, 'name' | 'limit'> {
 }
 
 type Reply =
-  [kind: 'reserved' | 'wait' | 'abandoned'] | [kind: 'used_up', index: string, spent: string];
+  [kind: 'reserved' | 'abandoned'] | [kind: 'wait' | 'used_up', index: string, spent: string];
 
 /**
  * TTL of a reservation, in ms. The process keeps renewing the reservation during the request. If the process dies, the
@@ -122,6 +124,8 @@ export async function waitForBudgets(
       return { kind, budget: budgets[Number(at)] as Budget, spent: Number(spent) };
     }
     if (left() === 0) return { kind: 'timed_out' };
+    const full = hasWaited ? undefined : budgets[Number(at)];
+    if (full) request.waits?.(full, full.limit - Number(spent));
     await sleep(Math.min(left(), POLL_INTERVAL_MS * (1 + Math.random())), signal);
   }
 }

@@ -44,7 +44,10 @@ export interface PaidCall {
   /** The ID of the request's budget reservation. */
   readonly reservation?: string | undefined;
   readonly used: Omit<SummedUsage, 'shared'>;
-  /** What an unpriced request counts against budgets, in billionths of a dollar. No report includes it. */
+  /**
+   * What counts against budgets besides the cost, in billionths of a dollar: the assumed price of an unpriced request,
+   * or the rest of an aborted request's reservation. No report includes it.
+   */
   readonly assumed?: number | undefined;
   /** Whether `used` is an estimate. */
   readonly isEstimate?: boolean | undefined;

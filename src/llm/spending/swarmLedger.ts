@@ -231,7 +231,7 @@ export async function addToSwarm(
   await addToLedger(redis, redis.keys.swarm(swarm), { cost, keepMs: UNLIMITED_MS }, tracking);
 }
 
-/** Like `addToSwarm`, for the assumed cost of unpriced requests, which only the swarm's budget reads. */
+/** Like `addToSwarm`, for the assumed cost of a request, which only the swarm's budget reads. */
 export async function addAssumedToSwarm(
   redis: RedisClient,
   swarm: string,

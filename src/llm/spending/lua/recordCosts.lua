@@ -5,7 +5,7 @@
 -- KEY.marker, ARG.step: see `may_apply`.
 -- ARG.keepMs: the TTL of the day's budgets and tasks. ARG.historyMs: the TTL of its other keys.
 -- ARG.dayPrefixes, ARG.totalPrefixes: the prefixes of the fields to update in `KEY.usage` and in `KEY.totals`.
--- ARG.charged: what counts against budgets. Unlike `ARG.cost`, it includes an assumed price.
+-- ARG.charged: what counts against budgets. Unlike `ARG.cost`, it includes `PaidCall.assumed`.
 -- ARG.tasks: each task's total cost so far.
 -- Reply: 1 if another process may have recorded the request's estimated cost, else 0.
 -- include llm/spending/runningCosts

@@ -14,7 +14,7 @@
 --   `reservedName` is the name, escaped as in reservation IDs.
 -- Reply, one of:
 -- - {'reserved'}
--- - {'wait'}
+-- - {'wait', index of a budget that has no room (from 0), amount spent}
 -- - {'abandoned'}: the caller must first record the estimated costs of abandoned requests
 -- - {'used_up', index of the budget (from 0), amount spent}
 -- include llm/spending/runningCosts
@@ -66,7 +66,7 @@ if ARG.workflowId and ARG.workflowName then
   if is_new then extend_ttl(KEY.usage, ARG.keepMs) end
 end
 
-local must_wait = false
+local wait
 for k, budget in ipairs(ARG.budgets) do
   local name, limit, period = budget.name, budget.limit, not budget.spent and periods[budget.period]
   local spent = budget.spent or spent_in(period, name)
@@ -79,6 +79,6 @@ for k, budget in ipairs(ARG.budgets) do
     return {'used_up', int(k - 1), int(spent)}
   end
   local reserved = reserved_in(period or periods.month, budget.reservedName)
-  if reserved > 0 and spent + reserved + ARG.cost > limit then must_wait = true end
+  if reserved > 0 and spent + reserved + ARG.cost > limit then wait = wait or {'wait', int(k - 1), int(spent)} end
 end
-return must_wait and {'wait'} or reserve()
+return wait or reserve()

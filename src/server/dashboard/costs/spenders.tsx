@@ -3,6 +3,7 @@ import type { Child, FC } from 'hono/jsx';
 import { figure } from '../../../base/core/format';
 import type { UsageReport } from '../../../base/domain/usage';
 import type { RedisClient } from '../../../base/redis/client';
+import { readTask } from '../../../base/redis/taskRecord';
 import { describeTasks } from '../../../engine/tasks/lists/describeTasks';
 import { formatCost } from '../../../llm/costReports/format';
 import { type Breakdown, readCostlyTasks } from '../../../llm/costReports/report';
@@ -81,8 +82,11 @@ export async function costlyTasks(
 ): Promise<Spender[]> {
   const tasks = (await readCostlyTasks(redis, taskDayOf(period), offset + count)).slice(offset);
   const described = await describeTasks(redis, tasks, reader);
+  // The ranking has only the amounts.
+  const records = await Promise.all(tasks.map((task) => readTask(redis, task, 'usage')));
   return tasks.map(({ queue, vhost, key, cost_usd }, at) => ({
     cost_usd,
+    ...(records[at]?.usage?.is_estimated && { is_estimated: true }),
     label:
       vhost === reader.vhost ? (
         <a href={link('task', { queue, key })}>{described[at]?.name}</a>
