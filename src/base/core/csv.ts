@@ -17,6 +17,10 @@ function formatCell(value: CsvValue): string {
   return typeof value === 'number' ? decimal.format(value) : String(value ?? '');
 }
 
+/** Formats rows that continue a CSV file. */
+export const formatCsvRows = (rows: readonly (readonly CsvValue[])[]): string =>
+  rows.map((row) => `${row.map(formatCell).join(',')}\r\n`).join('');
+
 /** Formats rows as CSV (RFC 4180), with the byte order mark that Excel needs to recognise UTF-8. */
 export const formatCsv = (rows: readonly (readonly CsvValue[])[]): string =>
-  `\ufeff${rows.map((row) => `${row.map(formatCell).join(',')}\r\n`).join('')}`;
+  `\ufeff${formatCsvRows(rows)}`;

@@ -87,6 +87,8 @@ const stubSchema = z.object({
    */
   claim: z.string().optional(),
   until: z.number().optional(),
+  /** The start of that result, so that the dashboard can list many without loading them. */
+  excerpt: z.string().optional(),
   /**
    * The payload with the result's files, which `until` also applies to, or why they could not be stored. Either comes
    * with `omitted: binary_data`, which is all that releases before 1.4.0 read.

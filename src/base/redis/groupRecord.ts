@@ -78,6 +78,8 @@ const FIELDS = {
 
   // The numbers of children, by how they ended
   done: counter('done'),
+  /** How many of those have the result of an earlier run. */
+  taken: counter('taken'),
   deadLettered: counter('dead_lettered'),
   canceled: counter('canceled'),
   unpublished: counter('unpublished'),

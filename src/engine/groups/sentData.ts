@@ -33,11 +33,15 @@ export function packData(
   return kept == null ? undefined : JSON.stringify(kept);
 }
 
-/** Returns the data that each child of a group was sent with, by index. Data that was not kept is undefined. */
+/**
+ * Returns the data that the children of a group were sent with, from index `first` up to `total`. Data that was not
+ * kept is undefined.
+ */
 export async function readSentData(
   redis: RedisClient,
   group: string,
   total: number,
+  first = 0,
 ): Promise<(JsonObject | undefined)[]> {
   const { results } = redis.keys.groupKeys(group);
   const unpack = async (packed: string | null) => {
@@ -47,7 +51,7 @@ export async function readSentData(
     return payload?.kind === 'json' ? (payload.value as JsonObject) : undefined;
   };
   const all: (JsonObject | undefined)[] = [];
-  for (let from = 0; from < total; from += PAGE) {
+  for (let from = first; from < total; from += PAGE) {
     const length = Math.min(PAGE, total - from);
     const fields = Array.from({ length }, (_, at) => `data:${from + at}`);
     const page = await redis.ask((client) => client.hmget(results, ...fields));

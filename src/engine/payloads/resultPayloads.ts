@@ -43,7 +43,10 @@ export async function loadResult(redis: RedisClient, given: StoredResult): Promi
 }
 
 /** Replaces a stub that points to a group with the result there. Returns the stub if that result is gone. */
-async function readFromGroup(redis: RedisClient, stored: StoredResult): Promise<StoredResult> {
+export async function readFromGroup(
+  redis: RedisClient,
+  stored: StoredResult,
+): Promise<StoredResult> {
   const place = stubOf(stored)?.inGroup;
   if (!place) return stored;
   const { results } = redis.keys.groupKeys(place.group);

@@ -39,3 +39,21 @@ export function cancelGroupAs(
     },
   );
 }
+
+/** Cancels the unfinished tasks of a swarm's open top-level groups. Its workflow continues with the results so far. */
+export function stopSwarmAs(
+  operator: Operator,
+  swarm: Swarm,
+  group: string,
+): Promise<StopState | undefined> {
+  const { queueId = '' } = swarm.root ?? swarm.first.join ?? {};
+  const open = swarm.tree.topGroups.filter(({ closedBy }) => !closedBy);
+  return operator.perform({ ...queueRequest('stop swarm', queueId), group }, async (report) => {
+    const { stop } = await stopping(operator, END_EXECUTIONS, async (redis, options) => {
+      await Promise.all(open.map((one) => cancelGroup(redis, one.group, options)));
+      return {};
+    });
+    report(true, { kept: swarm.progress.done, ...(stop && { stop }) });
+    return stop;
+  });
+}

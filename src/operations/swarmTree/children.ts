@@ -9,7 +9,7 @@ import { HANDED_OFF } from '../../engine/groups/handOff';
 import type { ChildCompletion } from '../../engine/groups/progress';
 import { ATTEMPT_FIELDS } from '../../engine/tasks/lookup/attempts';
 import { isRequeued } from '../../engine/tasks/records/status';
-import { parseStored, type SwarmGroup } from './group';
+import { collectedAtOf, parseStored, type SwarmGroup } from './group';
 import type { SwarmTaskState } from './states';
 
 /** The Redis connection, virtual host and queues in which to look up a swarm. */
@@ -153,6 +153,11 @@ function stateOf(
   isRecorded: boolean,
 ): SwarmTaskState {
   const { state, delegatedTo } = current?.record ?? {};
+  if (
+    completion?.end === 'done' &&
+    (completion.span?.[1] ?? 0) > (collectedAtOf(group) ?? Infinity)
+  )
+    return 'too_late';
   // The recorded completion is final, unless the child was dead-lettered and may have been replayed since.
   if (completion && (completion.end !== 'dead_lettered' || !state)) return completion.end;
   if (!current) return group.states[index] === 'unpublished' ? 'unpublished' : group.unstarted;

@@ -45,6 +45,8 @@ export interface GroupHead extends GroupName {
   /** When the join task ended, or the waiting execution resumed. */
   readonly continuedAt: number | undefined;
   readonly hasDeadJoin: boolean;
+  /** The number of children that have the result of an earlier run. */
+  readonly taken: number;
   /** The number of children that have failed steps. */
   readonly withFailedSteps: number;
   readonly isAbandoned: boolean;
@@ -72,6 +74,7 @@ const FIELDS = [
   'lateAt',
   'joinEndedAt',
   'hasDeadJoin',
+  'taken',
   'withFailedSteps',
   'isAbandoned',
   'stopsChildren',
@@ -88,6 +91,8 @@ const MARKED: Readonly<Record<string, SwarmTaskState>> = {
   x: 'dead_lettered',
   c: 'canceled',
   u: 'unpublished',
+  // Only `deriveMarks.lua` returns this mark.
+  l: 'too_late',
 };
 
 /** Number of children per call of `deriveMarks.lua`. */
@@ -108,6 +113,10 @@ export function positionOfKey(key = ''): Position | undefined {
  */
 export const isInVhost = (group: GroupHead, vhost: string): boolean =>
   (group.vhost ?? vhost) === vhost;
+
+/** Returns when an execution continued without the results that had missed its deadline, if it did. */
+export const collectedAtOf = ({ closedBy, join, continuedAt }: GroupHead): number | undefined =>
+  closedBy === 'deadline' && !join ? continuedAt : undefined;
 
 function headOf(
   group: string,
@@ -131,6 +140,7 @@ function headOf(
     vhost: task ? parseQueueId(task.queueId).vhost : about.vhost,
     join,
     minDone: record.minDone,
+    taken: record.taken,
     withFailedSteps: record.withFailedSteps,
     openedAt,
     deadline,
@@ -165,10 +175,12 @@ export async function readGroup(redis: RedisClient, id: string): Promise<SwarmGr
   const record = groupRecord.decodeValues(values, FIELDS);
   const head = headOf(id, record, parseStored(plan) as JoinSpec | undefined);
   const isComplete = written.replace(/[.s]+/g, '').length === ended;
-  let marks = isComplete ? written : '';
+  const collectedAt = collectedAtOf(head);
+  const hasLateResults = collectedAt !== undefined && (head.lateAt ?? 0) > collectedAt;
+  let marks = isComplete && !hasLateResults ? written : '';
   for (let from = marks.length; from < written.length; from += PAGE) {
     const page = written.slice(from, from + PAGE);
-    marks += await deriveMarksScript.run(redis, keys, { from, marks: page });
+    marks += await deriveMarksScript.run(redis, keys, { from, marks: page, collectedAt });
   }
   const isDropping =
     record.stopsChildren || (record.cancelsAtDeadline && head.closedBy === 'deadline');
@@ -195,6 +207,6 @@ const readGroupScript = luaScript(__dirname, 'readGroup', {
 
 const deriveMarksScript = luaScript(__dirname, 'deriveMarks', {
   keys: { completions: lua.key },
-  args: { from: lua.number, marks: lua.text },
+  args: { from: lua.number, marks: lua.text, collectedAt: lua.optional(lua.number) },
   reply: lua.reply<string>(),
 });

@@ -1,5 +1,6 @@
 import type { TaskName } from '../../base/domain/task';
 import { isGeneratedId, readableName, shortId } from '../../base/domain/taskTitle';
+import type { RegisteredChild } from '../../engine/groups/children';
 import type { SwarmChild } from './children';
 import type { GroupHead } from './group';
 
@@ -29,7 +30,10 @@ export function rootOf({ lineage }: GroupHead): TaskName | undefined {
  * Returns the display name of a child task. The `ref` is used only if the user may see task input, because Fan Out
  * stores the text of a plain-text task as its `ref`.
  */
-export function childName(child: SwarmChild, withInput: boolean): string {
+export function childName(
+  child: Pick<SwarmChild, 'group' | 'index' | keyof RegisteredChild>,
+  withInput: boolean,
+): string {
   const { group, index, intent = 'task', task_id: id, ref, title } = child;
   const taskId = id === `${group.group}.${index}` || isGeneratedId(id ?? '') ? undefined : id;
   return (

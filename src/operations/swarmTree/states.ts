@@ -1,7 +1,7 @@
 /**
  * The states of a task in a swarm.
  *
- * - `too_late`: the task failed, and succeeded only after its group had closed, so the parent did not get the result.
+ * - `too_late`: the task succeeded only after its parent had stopped waiting, so the parent did not get the result.
  * - `unpublished`: no queue accepted the task.
  * - `unfinished`: the task has not ended, but its exact state is unknown because its record was not read or has
  *   expired.

@@ -16,6 +16,7 @@ for _, child in ipairs(ARG.children) do
   if child.result then redis.call('HSET', KEY.results, child.index, child.result) end
   if child.completion and redis.call('HSETNX', KEY.completions, child.index, child.completion) == 1 then
     redis.call('HINCRBY', KEY.group, 'done', 1)
+    redis.call('HINCRBY', KEY.group, 'taken', 1)
     mark_child(KEY.children, child.index, 'done')
   end
 end

@@ -1,6 +1,7 @@
+import { fieldsIn } from '../../../base/core/fields';
 import type { Json } from '../../../base/core/json';
 import { mask } from '../../../base/core/mask';
-import { shorten } from '../../../base/core/text';
+import { replaceControls, shorten } from '../../../base/core/text';
 import { isSecretField, isSecretPair } from '../../../base/domain/taskTitle';
 
 /** Approximate size limit of the stored excerpt of a task's input, in bytes of JSON. */
@@ -74,4 +75,19 @@ export function excerptOf(input: Json): InputExcerpt {
   }
 
   return { value: copyOf(input, MAX_INPUT_BYTES), isTruncated: !fits, bytes };
+}
+
+/** The fields in which n8n's AI nodes, and the people who map them, put an answer. In order of preference. */
+const ANSWER_FIELDS = ['output', 'text', 'answer', 'summary', 'response', 'result', 'content'];
+const MAX_RESULT_EXCERPT = 160;
+
+/** Returns the start of a result as one line, with secrets masked. */
+export function excerptOfResult(result: Json): string {
+  const fields = fieldsIn(result);
+  const answer = ANSWER_FIELDS.map((name) => fields[name] as Json | undefined).find(
+    (value) => value != null,
+  );
+  const { value } = excerptOf(answer ?? result);
+  const text = typeof value === 'string' ? value : JSON.stringify(value);
+  return replaceControls(shorten(text.replace(/\s+/g, ' ').trim(), MAX_RESULT_EXCERPT));
 }

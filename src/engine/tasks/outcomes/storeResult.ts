@@ -30,6 +30,7 @@ import { storeReturnedFiles } from '../../payloads/resultPayloads';
 import type { RedisClient } from '../../../base/redis/client';
 import { reserveMemory, UNREQUESTED_SHARE } from '../../../base/redis/memory';
 import { readTask, type TaskRecord } from '../../../base/redis/taskRecord';
+import { excerptOfResult } from '../lists/inputExcerpt';
 import { createdBy } from '../records/created';
 
 /**
@@ -82,8 +83,9 @@ export async function prepareResult(
   const until = currentTime() + ttlMs;
   const payload = { kind: 'json', value: result, claims: inner } as const;
   const claim = isInline ? undefined : (await writePayload(redis, payload, ttlMs)).claim;
+  const shown = isInline ? { value: result } : { excerpt: excerptOfResult(result) };
   // The claims come first, where `endChild.lua` looks for them.
-  const stub = { claim, ...kept, until, ...(isInline && { value: result }), ...note };
+  const stub = { claim, ...kept, until, ...shown, ...note };
   return {
     kind: 'prepared',
     stored: { result: toStub(stub), claims: [...claimsOfStub(stub), ...inner] },

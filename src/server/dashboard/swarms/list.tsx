@@ -1,3 +1,5 @@
+import type { FC } from 'hono/jsx';
+
 import { counted, duration, figure } from '../../../base/core/format';
 import { currentTime } from '../../../base/core/time';
 import { MAX_LISTED_SWARMS } from '../../../engine/groups/swarmIndex';
@@ -20,7 +22,7 @@ function progressCell(swarm: Swarm) {
   return (
     <div class="swarm-progress">
       <small>
-        {`${figure(progress.finished)} ${ofTotal(swarm)}`}
+        {`${figure(progress.done)} ${ofTotal(swarm)} done`}
         {failed > 0 && (
           <>
             {' · '}
@@ -42,12 +44,13 @@ const columnsFor = (withInput: boolean): Column<Swarm>[] => [
     kind: 'name',
     cell(swarm) {
       const { workflow, tenant } = swarm.first.about;
+      const name = swarmName(swarm.first, withInput);
+      const source = workflow && !name.startsWith(`${workflow.name} #`) && workflow.name;
+      const details = [source, tenant && `tenant ${tenant}`].filter(Boolean).join(' · ');
       return (
         <>
-          <a href={swarmLink(swarm)}>{swarmName(swarm.first, withInput)}</a>
-          <small>
-            {[workflow?.name, tenant && `tenant ${tenant}`].filter(Boolean).join(' · ')}
-          </small>
+          <a href={swarmLink(swarm)}>{name}</a>
+          {details && <small>{details}</small>}
         </>
       );
     },
@@ -62,6 +65,11 @@ const columnsFor = (withInput: boolean): Column<Swarm>[] => [
   },
   { title: 'LLM cost', kind: 'number', cell: ({ usage }) => (usage ? formatCost(usage) : '–') },
 ];
+
+export const SwarmTable: FC<{ swarms: readonly Swarm[]; withInput: boolean }> = ({
+  swarms,
+  withInput,
+}) => <Table columns={columnsFor(withInput)} rows={swarms} keyOf={({ first }) => first.nonce} />;
 
 export function listScreen(
   { swarms, running, next }: SwarmList,
@@ -93,11 +101,7 @@ export function listScreen(
       <>
         <Card title="Running and recent" footer={pages}>
           {swarms.length > 0 ? (
-            <Table
-              columns={columnsFor(withInput)}
-              rows={swarms}
-              keyOf={({ first }) => first.nonce}
-            />
+            <SwarmTable swarms={swarms} withInput={withInput} />
           ) : (
             <Empty icon="swarm" title={from > 0 ? 'No older swarms' : 'No recent swarms'}>
               A swarm appears here when Run in Parallel or Task: Fan Out sends its tasks.

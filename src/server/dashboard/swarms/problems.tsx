@@ -8,6 +8,8 @@ import type { RegisteredQueue } from '../../../engine/queues/queues';
 import type { RedisClient } from '../../../base/redis/client';
 import type { SwarmChild, SwarmTask } from '../../../operations/swarmTree/children';
 import type { SwarmGroup } from '../../../operations/swarmTree/group';
+import { wordingOfBudgetWait } from '../../../llm/costReports/format';
+import { expectedEndOf } from '../../../operations/swarmTree/expectedEnd';
 import { childName } from '../../../operations/swarmTree/names';
 import type { SwarmTaskState } from '../../../operations/swarmTree/states';
 import { stateOfJoin, type Swarm } from '../../../operations/swarmTree/swarm';
@@ -184,7 +186,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
         tone="warn"
         title={`${counted(progress.too_late, 'task')} succeeded too late.`}
         detail="The parent had stopped waiting, and did not get the result."
-        next="Copy the result from the task, or run the workflow again."
+        next="Download the results, or run the workflow again."
       >
         <LinkButton href={swarmLink(swarm, { show: 'problems' })}>View tasks</LinkButton>
       </Callout>
@@ -199,6 +201,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
         <LinkButton href={swarmLink(swarm, { show: 'problems' })}>View tasks</LinkButton>
       </Callout>
     )),
+    ...pace(context),
     closedEarly(swarm),
     failedSteps(swarm),
   ].filter(Boolean);
@@ -336,6 +339,36 @@ function failedSteps({ tree }: Swarm) {
       </LinkButton>
     </Callout>
   );
+}
+
+/** Says why a running swarm is slow, and whether it will miss its deadline. */
+function pace({ swarm, now, budgetWait }: RowContext) {
+  const { at, late } = expectedEndOf(swarm.tree.topGroups, now) ?? {};
+  const slowed = budgetWait && wordingOfBudgetWait(budgetWait);
+  return [
+    slowed && (
+      <Callout
+        tone="warn"
+        icon="gauge"
+        title={slowed.text}
+        detail={slowed.detail}
+        next={slowed.hint}
+      />
+    ),
+    late && (
+      <Callout
+        tone="warn"
+        title="At this pace, the tasks will not end before the deadline."
+        detail={
+          <>
+            They need until about <Time at={at} />, and the deadline is at{' '}
+            <Time at={late.deadline} />.
+          </>
+        }
+        next={`Raise Parallel Tasks in the trigger, and publish. For the next run, raise Deadline in ${late.about.node ?? 'the fan-out'}.`}
+      />
+    ),
+  ];
 }
 
 function closedEarly({ tree }: Swarm) {

@@ -1,6 +1,7 @@
 import { nameOfStep } from '../../../base/domain/failedSteps';
 import type { UsageReport } from '../../../base/domain/usage';
 import { attemptsOfRecord } from '../../../engine/tasks/lookup/attempts';
+import type { BudgetWait } from '../../../llm/spending/budgetWaits';
 import { isJoin, type SwarmChild, type SwarmTask } from '../../../operations/swarmTree/children';
 import type { SwarmGroup } from '../../../operations/swarmTree/group';
 import { childName, rootOf, swarmName } from '../../../operations/swarmTree/names';
@@ -32,6 +33,9 @@ export interface RowContext {
   readonly swarm: Swarm;
   readonly now: number;
   readonly withInput: boolean;
+  /** The start of each task's result, by the ID of its row. */
+  readonly excerpts: ReadonlyMap<string, string>;
+  readonly budgetWait: BudgetWait | undefined;
 }
 
 export function contentOf(row: OutlineRow, context: RowContext): RowContent {
@@ -161,7 +165,8 @@ function ofChild(
     if (from) spans.push({ kind: END_SPANS[completion.end], from, to });
     shown = { note: completion.message ?? (attempts > 1 ? `${attempts} attempts` : undefined) };
   }
-  const isReplayed = completion && completion.end !== state;
+  if (completion?.takenFrom) shown = { note: `from execution ${completion.takenFrom.execution}` };
+  const isReplayed = completion && completion.end !== state && completion.end !== 'done';
   const notes = [isReplayed && 'replayed', isLate && state !== 'canceled' && 'late', shown.note];
   return {
     name: childName(child, withInput),

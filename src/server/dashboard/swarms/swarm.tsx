@@ -4,6 +4,7 @@ import { compact, counted, duration, figure } from '../../../base/core/format';
 import { shortId } from '../../../base/domain/taskTitle';
 import { DOLLAR } from '../../../base/domain/usage';
 import { formatCost, formatDollars, formatNames } from '../../../llm/costReports/format';
+import { expectedEndOf } from '../../../operations/swarmTree/expectedEnd';
 import { swarmName } from '../../../operations/swarmTree/names';
 import type { Outline, OutlineSelection } from '../../../operations/swarmTree/outline';
 import {
@@ -14,9 +15,9 @@ import {
 } from '../../../operations/swarmTree/states';
 import { PAGE_LIMITS, type Swarm } from '../../../operations/swarmTree/swarm';
 import { REFRESH_MS, type Screen } from '../frame';
-import { Callout, Note, Stat, Stats } from '../ui/cards';
+import { Note, Stat, Stats } from '../ui/cards';
 import { Legend } from '../ui/charts';
-import { ActionButton, LinkButton } from '../ui/controls';
+import { LinkButton } from '../ui/controls';
 import { link } from '../ui/links';
 import { ExecutionLink, WorkflowLink } from '../ui/n8nLinks';
 import { State } from '../ui/state';
@@ -58,6 +59,11 @@ export function swarmScreen(data: SwarmScreenData): Screen {
     actions: (
       <>
         <ExecutionLink isButton workflowId={workflow?.id} id={execution} />
+        {swarm.state === 'running' && data.mayAct && (
+          <LinkButton href={link('stop-swarm', { id: first.group })} icon="pause">
+            Stop and keep the results…
+          </LinkButton>
+        )}
         {isActive && data.mayAct && (
           <LinkButton
             href={link('cancel-swarm', { id: first.group })}
@@ -103,6 +109,7 @@ export function swarmScreen(data: SwarmScreenData): Screen {
 
 const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
   const { progress, startedAt, endedAt, usage, tree, last } = swarm;
+  const expected = expectedEndOf(tree.topGroups, now);
   const cap = last.lineage?.limit;
   const deadline = Math.min(
     ...tree.topGroups.filter(({ closedBy }) => !closedBy).map((group) => group.deadline),
@@ -119,7 +126,7 @@ const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
       <div class="stat double">
         <span>Progress</span>
         <b>
-          {figure(progress.finished)} <small>{ofTotal(swarm)} finished</small>
+          {figure(progress.done)} <small>{ofTotal(swarm)} done</small>
         </b>
         <ProgressMeter progress={progress} />
         <Legend entries={SWARM_TASK_STATES.filter((state) => progress[state] > 0).map(entryOf)} />
@@ -141,6 +148,21 @@ const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
           )
         }
       />
+      {swarm.state === 'running' && (
+        <Stat
+          label="Expected end"
+          value={expected ? fromNow(expected.at) : '–'}
+          detail={
+            expected ? (
+              <>
+                About <Time at={expected.at} />
+              </>
+            ) : (
+              'Known after a few tasks'
+            )
+          }
+        />
+      )}
       <Stat
         label={endedAt ? 'LLM cost' : 'LLM cost so far'}
         value={
@@ -168,39 +190,4 @@ function requestsOf({ usage, lacksRequests }: Swarm): string {
     return lacksRequests ? 'Spent outside the subtasks' : 'No metered requests';
   const tokens = compact(usage.input_tokens + usage.output_tokens);
   return `${lacksRequests ? 'At least ' : ''}${counted(usage.calls, 'request')} · ${tokens} tokens`;
-}
-
-export function cancelScreen(swarm: Swarm, withInput: boolean): Screen {
-  const { first, last, progress, tree } = swarm;
-  const name = swarmName(first, withInput);
-  const unfinished = `${tree.isPartial ? 'at least ' : ''}${counted(progress.total - progress.finished, 'unfinished task')}`;
-  const parent = last.join
-    ? 'The join is canceled too.'
-    : 'The workflow does not continue with the results.';
-  return {
-    title: 'Cancel swarm',
-    section: 'swarms',
-    crumbs: [{ title: name, href: swarmLink(swarm) }],
-    content: (
-      <section class="card" aria-label="Confirmation">
-        <Callout
-          tone="bad"
-          icon="canceled"
-          title={`Cancel "${name}" and its ${unfinished}?`}
-          detail="This cannot be undone."
-          next={`Queued tasks are dropped, and the executions of running tasks are stopped. ${parent}`}
-        >
-          <LinkButton href={swarmLink(swarm)}>Keep running</LinkButton>
-          <ActionButton
-            action="cancel-swarm"
-            fields={{ id: first.group, nonce: first.nonce }}
-            icon="canceled"
-            look="danger"
-          >
-            Cancel swarm
-          </ActionButton>
-        </Callout>
-      </section>
-    ),
-  };
 }

@@ -9,7 +9,7 @@ import { progressOf } from '../../../operations/swarmTree/states';
 import { Card, Empty } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';
 import { Icon } from '../ui/icons';
-import type { Params } from '../ui/links';
+import { link, type Params } from '../ui/links';
 import { fromNow } from '../ui/time';
 import { swarmLink } from './parts';
 import { contentOf, type RowContent, type RowContext, successorsOf } from './rows';
@@ -67,7 +67,8 @@ export const Waterfall: FC<{
   outline: Outline;
   selection: OutlineSelection;
 }> = ({ context, outline, selection }) => {
-  const { swarm, now } = context;
+  const { swarm, now, excerpts } = context;
+  const hasResults = excerpts.size > 0;
   const { filter, folded, focus } = selection;
   const { page, pages } = outline;
   const lines = linesOf(outline, selection, context);
@@ -108,7 +109,17 @@ export const Waterfall: FC<{
     <Card
       title="Timeline"
       aside={
-        <span class="end">
+        <span class="row end">
+          {(['csv', 'json'] as const).map((format) => (
+            <LinkButton
+              look="small"
+              icon="download"
+              href={link('swarm-results', { id: swarm.first.group, format })}
+            >
+              <span class="hidden">Download the rows and results as </span>
+              {format.toUpperCase()}
+            </LinkButton>
+          ))}
           <Segments label="Show" choices={choices} />
         </span>
       }
@@ -119,7 +130,7 @@ export const Waterfall: FC<{
         </>
       }
     >
-      <table class="waterfall">
+      <table class={hasResults ? 'waterfall with-results' : 'waterfall'}>
         <thead>
           <tr>
             <th scope="col" class="name">
@@ -128,6 +139,11 @@ export const Waterfall: FC<{
             <th scope="col" class="status">
               State
             </th>
+            {hasResults && (
+              <th scope="col" class="result">
+                Result
+              </th>
+            )}
             <th scope="col" class="track">
               <span class="hidden">Time since the start</span>
               <Ruler axis={axis} present={present} />
@@ -147,6 +163,7 @@ export const Waterfall: FC<{
               now={now}
               isFocused={line.id === focus}
               fold={line.below.length > 0 && foldOf(line)}
+              result={hasResults && <Excerpt text={excerpts.get(line.id)} />}
               track={<Track line={line} axis={axis} present={present} />}
             />
           ))}
@@ -239,13 +256,22 @@ const Fold: FC<{ line: Line; isFolded: boolean; href: string }> = ({ line, isFol
   );
 };
 
-const Row: FC<{ line: Line; now: number; isFocused: boolean; fold: Child; track: Child }> = ({
-  line,
-  now,
-  isFocused,
-  fold,
-  track,
-}) => {
+const Excerpt: FC<{ text: string | undefined }> = ({ text }) => (
+  <td class="result" title={text}>
+    {text}
+  </td>
+);
+
+interface RowProps {
+  readonly line: Line;
+  readonly now: number;
+  readonly isFocused: boolean;
+  readonly fold: Child;
+  readonly result: Child;
+  readonly track: Child;
+}
+
+const Row: FC<RowProps> = ({ line, now, isFocused, fold, result, track }) => {
   const { id, name, href, look, twigs, usage } = line;
   const Name = href ? 'a' : 'span';
   const isFlagged = look.tone === 'dead' || look.tone === 'retrying';
@@ -270,6 +296,7 @@ const Row: FC<{ line: Line; now: number; isFocused: boolean; fold: Child; track:
       <td class="status">
         <span class={look.tone === 'done' ? 'muted' : `ink ${look.tone}`}>{look.label}</span>
       </td>
+      {result}
       <td class="track">{track}</td>
       <td class="number took muted">{duration(durationOf(line, now))}</td>
       <td class={usage ? 'number' : 'number muted'} title={usage && formatCost(usage)}>
