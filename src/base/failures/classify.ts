@@ -153,9 +153,7 @@ export interface CauseCount {
 
 /** Returns the text that people see for a cause, with its count unless it covers all `total` dead letters. */
 export function describeCause({ cause, example, count }: CauseCount, total = count): string {
-  const text = example ?? cause;
-  const mayDiffer = example !== undefined && count > 1;
-  if (count !== total)
-    return `${figure(count)} of them${mayDiffer ? ', for example' : ''}: ${text}`;
-  return mayDiffer ? `For example: ${text}` : text;
+  // The code that ends a cause, such as `(budget_exceeded)`, tells causes apart, but says nothing new to a reader.
+  const text = (example ?? cause).replace(/ \([a-z]+(?:_[a-z]+)+\)$/, '');
+  return count === total ? text : `${figure(count)} of them: ${text}`;
 }

@@ -1,12 +1,15 @@
 import { type Act, type AuditEntry, readAuditLog } from '../../operations/actions/auditLog';
+import { swarmNames } from '../../operations/swarmTree/lookup';
 import type { App, Dashboard } from './dashboard';
 import { offsetOf } from './forms';
 import { Empty } from './ui/cards';
+import { link } from './ui/links';
 import { PAGE_SIZE, Pager } from './ui/pager';
 import { type Column, Table } from './ui/table';
 import { Time } from './ui/time';
 
-const COLUMNS: readonly Column<AuditEntry>[] = [
+/** @param swarms the name of each group's swarm, unless it has expired */
+const columnsFor = (swarms: ReadonlyMap<string, string>): Column<AuditEntry>[] => [
   { title: 'Time', kind: 'whole', cell: ({ at }) => <Time at={at} /> },
   { title: 'User', cell: ({ act }) => act.by ?? 'unknown' },
   { title: 'Action', kind: 'whole', cell: ({ act }) => <b>{act.act}</b> },
@@ -14,9 +17,23 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
   {
     title: 'Details',
     kind: 'long',
-    cell: ({ act }) => <span class="muted">{detailsOf(act)}</span>,
+    cell({ act }) {
+      const id = groupOf(act);
+      const name = swarms.get(id);
+      if (name === undefined) return <span class="muted">{detailsOf(act) || '–'}</span>;
+      return (
+        <>
+          <a class="link" href={link('swarm', { id })}>
+            {name}
+          </a>{' '}
+          <span class="muted">{detailsOf({ ...act, group: null })}</span>
+        </>
+      );
+    },
   },
 ];
+
+const groupOf = ({ group }: Act): string => (typeof group === 'string' ? group : '');
 
 export function auditLogRoutes(app: App, dashboard: Dashboard): void {
   app.get('/log', async (context) => {
@@ -24,6 +41,9 @@ export function auditLogRoutes(app: App, dashboard: Dashboard): void {
     const end = offset + PAGE_SIZE;
     const entries = await dashboard.withRedis((redis) => readAuditLog(redis, end + 1));
     const rows = entries.slice(offset, end);
+    const groups = rows.map(({ act }) => groupOf(act)).filter(Boolean);
+    const { mayReadInput } = dashboard.viewOf(context);
+    const swarms = await dashboard.withRedis((redis) => swarmNames(redis, groups, mayReadInput));
     return await dashboard.render(context, {
       title: 'Audit log',
       section: 'log',
@@ -33,7 +53,7 @@ export function auditLogRoutes(app: App, dashboard: Dashboard): void {
           {rows.length > 0 ? (
             <Table
               rows={rows}
-              columns={COLUMNS.filter(
+              columns={columnsFor(swarms).filter(
                 ({ title }) =>
                   title !== 'Queue' || dashboard.hasQueues || rows.some(({ act }) => act.queue),
               )}
@@ -53,5 +73,5 @@ function detailsOf({ act: _act, by: _by, queue: _queue, ...details }: Act): stri
   const parts = Object.entries(details)
     .filter(([, value]) => value !== null && value !== '')
     .map(([name, value]) => `${name.replaceAll('_', ' ')}: ${text(value)}`);
-  return parts.join(', ') || '–';
+  return parts.join(', ');
 }

@@ -37,14 +37,10 @@ function showSelection(root) {
   const text = root.querySelector(ALL_BOX)?.checked ? 'All pages selected' : `${count} selected`;
   for (const label of all('[data-selected]', root)) label.textContent = count > 0 ? text : '';
   for (const button of all('#selection button', root)) button.disabled = count === 0;
-  for (const box of all('[data-select-page]', root)) {
-    box.checked = count > 0 && count === boxes.length;
-    box.indeterminate = count > 0 && count < boxes.length;
   }
-}
 
 document.addEventListener('change', ({ target }) => {
-  if (!target.matches(`${ROW_BOX}, ${ALL_BOX}, [data-select-page]`)) return;
+  if (!target.matches(`${ROW_BOX}, ${ALL_BOX}`)) return;
   if (!target.matches(ROW_BOX)) for (const box of all(ROW_BOX)) box.checked = target.checked;
   if (!target.checked) document.querySelector(ALL_BOX).checked = false;
   showSelection(document);

@@ -78,7 +78,7 @@ export const DeadLetterQueues: FC<{
             title: 'Queue',
             kind: 'name',
             cell: ({ queue }) => (
-              <a class="link" href={link('dead-letters', { ...selection, queue })}>
+              <a class="link whole" href={link('dead-letters', { ...selection, queue })}>
                 {queue}
               </a>
             ),
@@ -244,7 +244,10 @@ const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate,
               </>
             ),
           },
-          { title: 'Tenant', cell: ({ tenant }) => tenant ?? '–' },
+          rows.some(({ tenant }) => tenant) && {
+            title: 'Tenant',
+            cell: ({ tenant }) => tenant ?? '–',
+          },
           {
             title: 'Error',
             kind: 'long',

@@ -4,12 +4,15 @@ import { counted, figure, sum } from '../../../base/core/format';
 import { readQueueMinutes, readRateLimitMinutes } from '../../../operations/monitoring/minutes';
 import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
 import type { TaskCounts } from '../../../operations/monitoring/queueCounts';
+import { listSwarms } from '../../../operations/swarmTree/lookup';
 import type { RedisClient } from '../../../base/redis/client';
 import { PriceListWarning } from '../costs/priceListWarning';
 import type { App, Dashboard } from '../dashboard';
 import { rateLimitToChart, TokenChart } from '../rateLimits';
+import { SwarmTable } from '../swarms/list';
+import { withScope } from '../swarms/scope';
 import { deadLetterTotal, totalOf } from '../taskCounts';
-import { Stat, Stats } from '../ui/cards';
+import { Card, Stat, Stats } from '../ui/cards';
 import { Icon } from '../ui/icons';
 import { link } from '../ui/links';
 import { STATES } from '../ui/state';
@@ -23,10 +26,12 @@ export function overviewRoutes(app: App, dashboard: Dashboard): void {
   app.get('/', async (context) => {
     const hours = hoursOf(context.req.query());
     const status = await dashboard.watcher.status();
+    const { mayReadInput } = dashboard.viewOf(context);
     const { at, sources, today } = status.snapshot;
     const figures = sources.redis.ok && (
       <>
         <Totals status={status} />
+        {status.runningSwarms ? await readRunningSwarms(dashboard, mayReadInput) : undefined}
         {await dashboard.withRedis((redis) => readCharts(redis, status, hours))}
         <Queues status={status} />
         <PriceListWarning usage={today} />
@@ -46,6 +51,25 @@ export function overviewRoutes(app: App, dashboard: Dashboard): void {
       readAt: at,
     });
   });
+}
+
+const MAX_SWARMS = 5;
+
+async function readRunningSwarms(dashboard: Dashboard, withInput: boolean): Promise<Child> {
+  const { swarms, running } = await withScope(dashboard, (scope) =>
+    listSwarms(scope, 0, MAX_SWARMS),
+  );
+  const shown = swarms.filter(({ state }) => state === 'running');
+  const all = running > shown.length && (
+    <a class="link end" href="swarms">{`All ${figure(running)}`}</a>
+  );
+  return (
+    shown.length > 0 && (
+      <Card title="Running swarms" aside={all}>
+        <SwarmTable swarms={shown} withInput={withInput} />
+      </Card>
+    )
+  );
 }
 
 async function readCharts(

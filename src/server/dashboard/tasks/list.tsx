@@ -46,12 +46,12 @@ const STEP_FILTERS = [
 /** Live updates are disabled when filtering more tasks than this, because each refresh would scan the whole list. */
 const MAX_LIVE_FILTERED = 2000;
 
-/** Picks the tab to open by default: the first state with a task that matches the filters. */
-export async function defaultState(
+/** Returns the first state with a task that matches the filters, which is the tab to open by default. */
+export async function findListedState(
   dashboard: Dashboard,
   query: FormFields,
   mayReadInput: boolean,
-): Promise<ListedState> {
+): Promise<ListedState | undefined> {
   const params = listParamsOf(query);
   const ids = idsOf(await findQueues(dashboard, params));
   for (const state of ['running', 'retrying', 'waiting', 'done', 'canceled'] as const) {
@@ -60,7 +60,7 @@ export async function defaultState(
     );
     if (count > 0) return state;
   }
-  return 'done';
+  return undefined;
 }
 
 export async function listScreen(

@@ -3,7 +3,7 @@ import { link } from '../ui/links';
 import { cancelRoutes } from './cancel';
 import { cancelQueuedRoutes } from './cancelQueued';
 import { readTaskDetails } from './details';
-import { defaultState, listScreen } from './list';
+import { findListedState, listScreen } from './list';
 import { retryRoutes } from './retry';
 import { search, searchScreen } from './search';
 import { taskScreen } from './task';
@@ -16,7 +16,10 @@ export function taskRoutes(app: App, dashboard: Dashboard): void {
     // switch to another tab.
     if (!query.state)
       return context.redirect(
-        link('tasks', { ...query, state: await defaultState(dashboard, query, mayReadInput) }),
+        link('tasks', {
+          ...query,
+          state: (await findListedState(dashboard, query, mayReadInput)) ?? 'done',
+        }),
         303,
       );
     return await dashboard.render(context, await listScreen(dashboard, query, mayReadInput));
@@ -40,6 +43,10 @@ export function taskRoutes(app: App, dashboard: Dashboard): void {
     }
     const [only, ...others] = result.hits;
     if (only && others.length === 0 && !result.caveat) return context.redirect(only.href, 303);
+    // What is no ID may be part of a task's name.
+    const state =
+      !only && typed && (await findListedState(dashboard, { text: typed }, mayReadInput));
+    if (state) return context.redirect(link('tasks', { state, text: typed }), 303);
     return await dashboard.render(context, searchScreen(typed, result));
   });
 

@@ -160,8 +160,8 @@ export function searchScreen(id: string, { hits, caveat }: SearchResult): Screen
   const none = (
     <Empty icon="search" title="No task, swarm or dead letter has this ID">
       The task may still be queued or delayed in RabbitMQ, which cannot be searched, or its record
-      may have expired after the trigger's Deduplication Window. To find a task by a part of its
-      name, <a href={link('tasks', { text: id })}>filter the task lists</a>.
+      may have expired after the trigger's Deduplication Window. No listed task has it in its name
+      either.
       <CancelOffer id={id} />
     </Empty>
   );

@@ -124,17 +124,19 @@ export const FilterBar: FC<PropsWithChildren<FilterBarProps>> = (props) => {
         <input name="text" value={values.text ?? ''} placeholder={textLabel} />
       </label>
       <Select label="Queue" name="queue" value={values.queue} options={options} />
-      <label class="field">
-        Tenant
-        <input
-          name="tenant"
-          value={values.tenant ?? ''}
-          list="tenants"
-          size={10}
-          placeholder="All"
-          autocomplete="off"
-        />
-      </label>
+      {(tenants.length > 0 || values.tenant) && (
+        <label class="field">
+          Tenant
+          <input
+            name="tenant"
+            value={values.tenant ?? ''}
+            list="tenants"
+            size={10}
+            placeholder="All"
+            autocomplete="off"
+          />
+        </label>
+      )}
       <datalist id="tenants">
         {tenants.map((tenant) => (
           <option value={tenant} />

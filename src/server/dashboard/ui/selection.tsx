@@ -39,9 +39,6 @@ export function selectColumn<Row>(
   return {
     title: 'Select',
     kind: 'control',
-    head: (
-      <input type="checkbox" aria-label="Select this page" data-select-page data-scripted hidden />
-    ),
     cell: (row) => {
       const { value, label } = of(row);
       return (

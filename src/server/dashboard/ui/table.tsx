@@ -11,8 +11,6 @@ export interface Column<Row> {
   readonly kind?: 'name' | 'number' | 'long' | 'whole' | 'control';
   /** Whether the column is hidden on screens of medium width. */
   readonly isOptional?: boolean;
-  /** Extra content for the header cell, shown after the title. */
-  readonly head?: Child;
   readonly cell: (row: Row) => Child;
 }
 
@@ -42,7 +40,6 @@ export function Table<Row>({ columns: given, rows, keyOf }: TableProps<Row>) {
               ) : (
                 column.title
               )}
-              {column.head}
             </th>
           ))}
         </tr>
