@@ -71,7 +71,7 @@ export async function showBudgetWait(
   context: IExecuteFunctions,
   groups: readonly EndedGroup[],
 ): Promise<void> {
-  const group = groups.find(({ usage }) => usage);
+  const [group] = groups;
   if (!group) return;
   const withRedis = await requireRedis(context);
   const wait = await withRedis((redis) => findBudgetWait(redis, group.id)).catch(() => undefined);

@@ -10,7 +10,7 @@ import {
   groupSchema,
   type GroupSettings,
 } from '../../base/domain/groups';
-import { DAY_MS } from '../../base/core/time';
+import { DAY_MS, HOUR_MS } from '../../base/core/time';
 import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../../base/domain/settings';
 import type { TaskTenant } from '../../base/domain/task';
 import { readSettings } from '../../base/core/validation';
@@ -248,8 +248,8 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   });
 }
 
-/** How long a task record is kept by default. A group that holds the only copy of its result must last as long. */
-const RECORD_MS = 2 * DAY_MS;
+/** By default, a task record is kept for two days and a lease. A group that has the only copy of a result lasts as long. */
+const RECORD_MS = 2 * DAY_MS + HOUR_MS;
 
 /**
  * Returns how long the results of an awaited group are kept after its execution has collected them, in ms. An execution

@@ -7,9 +7,9 @@ import type { Prepared } from '../dispatch/sendTask';
 import { loadPayload } from '../payloads/payloads';
 
 /*
- * A retry of a parent task reuses the group of its first attempt, but may have different input, and the
- * dashboard lets an operator download a list's rows with their results. Such a group therefore keeps the data that each child was sent with, as `data:<index>` in its `results` hash. Data that is already stored as
- * a payload is kept as its claim.
+ * A retry of a parent task reuses the group of its first attempt, but may have different input, and the dashboard lets
+ * an operator download a list's rows with their results. Such a group therefore keeps the data that each child was sent
+ * with, as `data:<index>` in its `results` hash. Data that is already stored as a payload is kept as its claim.
  */
 
 /** Number of children read per Redis command. */

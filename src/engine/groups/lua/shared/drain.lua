@@ -10,7 +10,7 @@ local function expire_if_drained()
   if group.draining ~= '1' then return false end
   local ended = redis.call('HLEN', KEY.completions) + redis.call('HLEN', KEY.unpublished)
   -- A group that closed during its registration lacks its last child, and has published none.
-  if ended < tonumber(group.total) and redis.call('HEXISTS', KEY.children, int(group.total - 1)) == 1 then return false end
+  if ended < tonumber(group.total) and redis.call('HGET', KEY.children, int(group.total - 1)) then return false end
   redis.call('HDEL', KEY.group, 'draining')
   for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, group.remember_ms) end
   return true
