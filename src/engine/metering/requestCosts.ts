@@ -72,6 +72,9 @@ export interface RequestCostsOptions
  */
 const UNBOUNDED_OUTPUT = 16_384;
 
+/** Output tokens reported for an aborted request if this process has seen no response of its workflow and model. */
+const USUAL_OUTPUT = 1_000;
+
 /** The largest output token count seen in this process, by workflow and model. */
 const longestResponses = new Map<string, number>();
 
@@ -374,12 +377,14 @@ export class Charge {
   /**
    * Registers the request as in flight, and estimates its cost. Call this just before sending.
    *
-   * @param expectedOutput the number of output tokens reserved in the rate limit, on which the estimate is based
+   * @param expectedOutput the number of output tokens reserved in the rate limit
    */
   start(expectedOutput: number): void {
     const { request, reserved } = this;
     if (!request.mayBeUnpriced) {
-      const output = Math.min(expectedOutput, reserved?.output ?? Infinity);
+      // A reservation covers the output limit, which few responses reach.
+      const usual = longestResponses.get(responsesOf(this.payers.workflow, request));
+      const output = Math.min(expectedOutput, reserved?.output ?? Infinity, usual ?? USUAL_OUTPUT);
       const used = { input: request.input, output, by: 'estimate' } as const;
       const price = this.pricing.price(request, used) ?? reserved?.price;
       // Reports show the likely cost. A budget is an upper bound, so it counts all that was reserved.

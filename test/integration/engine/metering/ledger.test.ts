@@ -475,3 +475,25 @@ test('a per-task budget counts a cost that is recorded while another request is 
     kind: 'used_up',
   });
 });
+
+test.each(['perDay', 'perTask', 'perSwarm'] as const)(
+  'an aborted request is reported at its expected cost, but %s counts its reservation',
+  async (field) => {
+    const tasks = { tasks: await runningTasks(1), isAlone: true };
+    const budget = { [field]: 300 * CENT };
+    const workflow = { id: field, name: '' };
+    const { charge } = await send(budget, 250, { tasks, workflow });
+    await charge.book(charge.estimate);
+    expect(await total()).toMatchObject({ cost_usd: 1, output_tokens: 100, is_estimated: true });
+    await expect(send(budget, 51, { tasks, workflow })).rejects.toThrow('$2.50');
+    await send(budget, 50, { tasks, workflow });
+  },
+);
+
+test('an aborted request is reported no longer than the longest response so far', async () => {
+  const options = { workflow: { id: 'short answers', name: 'Short answers' } };
+  await respond((await send({}, 250, options)).charge, 7);
+  const { charge } = await send({}, 250, options);
+  await charge.book(charge.estimate);
+  expect(await total()).toMatchObject({ calls: 2, output_tokens: 14 });
+});
