@@ -1,5 +1,6 @@
 import type { SwarmGroup } from './group';
 import { progressOf } from './states';
+import type { SwarmTree } from './tree';
 
 /** Fewer finished tasks say too little about the pace. */
 const MIN_FINISHED = 3;
@@ -12,17 +13,21 @@ export interface ExpectedEnd {
 }
 
 /**
- * Estimates when the open groups will close, from their average pace so far.
+ * Estimates when the open top-level groups will close, from their average pace so far and the retries that they await.
  *
  * @returns undefined if no group is open, or one has too few finished tasks
  */
-export function expectedEndOf(groups: readonly SwarmGroup[], now: number): ExpectedEnd | undefined {
-  const ends = groups
+export function expectedEndOf(tree: SwarmTree, now: number): ExpectedEnd | undefined {
+  const retries = tree.knownChildren
+    .flatMap(({ tasks }) => tasks)
+    .flatMap(({ record }) => (record.state === 'retrying' && record.retryAt) || []);
+  const ends = tree.topGroups
     .filter(({ closedBy }) => !closedBy)
     .map((group) => ({ group, at: endOf(group, now) }));
   if (ends.length === 0 || ends.some(({ at }) => Number.isNaN(at))) return undefined;
+  const needsAll = ends.every(({ group }) => group.minDone === undefined);
   return {
-    at: Math.max(...ends.map(({ at }) => at)),
+    at: Math.max(...ends.map(({ at }) => at), ...(needsAll ? retries : [])),
     late: ends.find(({ group, at }) => at > group.deadline)?.group,
   };
 }

@@ -153,7 +153,7 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
   );
 
   await startSwarm('swarm-screens', 'EU heat pump market');
-  for (const text of ['6 of 9 tasks finished', '1 retrying', '1 running', '1 waiting'])
+  for (const text of ['5 of 9 tasks done', '1 retrying', '1 running', '1 waiting'])
     await page.getByLabel('Totals').getByText(text).waitFor();
   const rows = async () => {
     const column = (selector: string) =>
@@ -164,6 +164,10 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
     return names.map((name, at) => [name, ...others.map((cells) => cells[at])].join(', '));
   };
   await page.getByText('Poland has failed once').waitFor();
+  await page
+    .getByLabel('Totals')
+    .getByText(/^in 1[45]m/)
+    .waitFor();
   await expectAccessible('swarm');
   expect(await rows()).toEqual([
     'Market research, Waiting, $1.000',

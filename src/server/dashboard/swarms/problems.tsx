@@ -343,7 +343,7 @@ function failedSteps({ tree }: Swarm) {
 
 /** Says why a running swarm is slow, and whether it will miss its deadline. */
 function pace({ swarm, now, budgetWait }: RowContext) {
-  const { at, late } = expectedEndOf(swarm.tree.topGroups, now) ?? {};
+  const { at, late } = expectedEndOf(swarm.tree, now) ?? {};
   const slowed = budgetWait && wordingOfBudgetWait(budgetWait);
   return [
     slowed && (

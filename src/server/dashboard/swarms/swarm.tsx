@@ -109,7 +109,7 @@ export function swarmScreen(data: SwarmScreenData): Screen {
 
 const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
   const { progress, startedAt, endedAt, usage, tree, last } = swarm;
-  const expected = expectedEndOf(tree.topGroups, now);
+  const expected = expectedEndOf(tree, now);
   const cap = last.lineage?.limit;
   const deadline = Math.min(
     ...tree.topGroups.filter(({ closedBy }) => !closedBy).map((group) => group.deadline),
