@@ -140,6 +140,7 @@ describe('the package', () => {
       [
         'activation/newLeader',
         'executions/errors/notes',
+        'executions/listRunNotes',
         'executions/meteringPlan',
         'metering/callerMeters',
         ...[

@@ -113,7 +113,7 @@ test('the demo passes all its checks and ignores server URLs in environment vari
     found: PROMISES,
     output,
   });
-  expect(screen).toMatch(/What are these packages for\? Done .*8 of 8 tasks finished/);
+  expect(screen).toMatch(/What are these packages for\? Done .*8 of 8 tasks done/);
   expect(output.match(/^\w+(?= is ignored.* -- --\w+$)/gm)).toEqual([
     'OPENAI_API_KEY',
     'RABBITMQ_URL',

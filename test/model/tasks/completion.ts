@@ -1,7 +1,18 @@
 import type { RunEnd } from '../../../src/base/domain/outcome';
+import { fingerprint } from '../../../src/base/domain/taskBody';
+import { readRepair } from '../../../src/engine/deadLetters/repairs';
 import { resumeAll } from '../shared/operator';
 import { settled } from '../shared/simulatedProcess';
-import { GRACE_MS, LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
+import type { Hash } from './invariants';
+import {
+  bodyOf,
+  isOf,
+  GRACE_MS,
+  LEASE_MS,
+  PAUSE_MS,
+  WAIT_LIMIT_MS,
+  type Simulation,
+} from './simulation';
 
 /** A case that is still incomplete after this many rounds fails as non-terminating. */
 const MAX_ROUNDS = 600;
@@ -75,6 +86,30 @@ async function isComplete(simulation: Simulation): Promise<boolean> {
   );
 }
 
+/** A dead letter is resolved only by a success of its own content, and always by one that came after it. */
+async function findWrongMarks(simulation: Simulation, key: string, hash: Hash): Promise<string[]> {
+  const { broker, invariants, published, redis, queueId } = simulation;
+  const faults: string[] = [];
+  for (const task of published.filter((one) => one.key === key)) {
+    const digits = fingerprint(bodyOf(task)).slice(0, 16);
+    const name = `${redis.keys.task(queueId, key)} ${digits}`;
+    for (const { messageId = '' } of broker.deadLetters.filter((one) => isOf(one, task))) {
+      const { resolved } = await readRepair(redis, { queueId, key }, messageId);
+      if (resolved && !invariants.done.has(name))
+        faults.push(`${messageId} is resolved without a success`);
+      const hasSucceeded = hash.state === 'done' && hash.fingerprint?.startsWith(digits);
+      if (
+        !resolved &&
+        hasSucceeded &&
+        invariants.deadLetterIds.has(messageId) &&
+        !simulation.hasLostRecords
+      )
+        faults.push(`${messageId} is not resolved, although its task has succeeded`);
+    }
+  }
+  return faults;
+}
+
 /** Returns the violations found in a completed simulation. The list is empty if every task ended exactly once. */
 export async function findFaults(simulation: Simulation): Promise<string[]> {
   const { broker, invariants, published, runs, reported } = simulation;
@@ -95,6 +130,7 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
       hasEnded || isForgotten || simulation.hasRestoredDeadLetter(key),
       `has not ended: ${text}`,
     );
+    faults.push(...(await findWrongMarks(simulation, key, hash)));
     if (state !== 'dead_lettered') continue;
     expect(isPublished === '1', `the dead letter is not marked as published: ${text}`);
     const isThere = broker.deadLetters.some(({ messageId }) => messageId === id);

@@ -91,6 +91,8 @@ export class Simulation {
   readonly announced = new Set<string>();
   /** Whether Redis has lost all its data at any point in this simulation. */
   wasEmptied = false;
+  /** Whether Redis has lost any writes to a task's record. */
+  hasLostRecords = false;
   wasPaused = false;
   /** The Redis client for calls from outside the simulated processes. These calls execute immediately. */
   readonly redis: RedisClient;
@@ -262,13 +264,14 @@ export class Simulation {
   /** Overwrites a task's record with an earlier state, as after a failover that lost the latest writes. */
   async restore(key: string, hash: Hash): Promise<void> {
     const name = this.real.client.keys.task(this.queueId, key);
+    this.hasLostRecords = true;
     await this.client.del(name);
     if (Object.keys(hash).length > 0) await this.client.hset(name, hash);
   }
 
   /** Simulates a Redis data loss by deleting all task state. */
   async emptyRedis(): Promise<void> {
-    this.wasEmptied = true;
+    this.wasEmptied = this.hasLostRecords = true;
     await this.deleteKeys();
     this.invariants.endedMessages.clear();
   }
@@ -333,7 +336,7 @@ export class Simulation {
     );
     const ofQueue = [keys.pendingOutcomes, keys.paused, keys.retries, keys.releasedRetries];
     await this.client.unlink(
-      ...this.taskKeys(),
+      ...this.taskKeys().flatMap((key) => [key, key.replace(':task:', ':dead-marks:')]),
       ...markers,
       ...ofQueue.map((key) => key(this.queueId)),
     );

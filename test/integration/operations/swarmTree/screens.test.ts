@@ -63,7 +63,7 @@ async function open(secret = ENV.AGENT_SWARM_PASSWORD, readOnly = false) {
 test("the swarm screen lists the swarm's problems and HTML-escapes task names", async () => {
   const { id, html, read, visit } = await open();
   const text = await read(`swarm?id=${id}`);
-  expect(text).toContain('1 of 3 tasks finished');
+  expect(text).toContain('1 of 3 tasks done');
   expect(text).toMatch(/is snoozed: HTTP 503\. Attempt 1 of \d+ starts in .*Retry now/);
   expect(text).toContain('is a dead letter: there is no such page.');
   expect(text).toContain('No trigger consumes the queue "idle".');
@@ -112,7 +112,7 @@ test('"Retry failed tasks" replays only the failed tasks of its swarm, which are
   const progress = await ada.send('act', hiddenFieldsOf(confirmation, 'act'));
   expect(await ada.sees(progress, 'Done:')).toContain('1 of 1 replayed. Current state: 1 queued.');
   const text = await ada.read(`swarm?id=${id}`);
-  expect(text).toMatch(/0 of 2 tasks finished.*1 queued.*The queue "work" is paused/);
+  expect(text).toMatch(/0 of 2 tasks done.*1 queued.*The queue "work" is paused/);
   expect(text).not.toContain('Retry failed tasks');
   expect(await ada.read('dead-letters?queue=work')).toMatch(/1 dead letter by cause.* other /);
 });

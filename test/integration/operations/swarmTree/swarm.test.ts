@@ -39,7 +39,13 @@ const view = (id: string, selection: Partial<OutlineSelection> = {}, withInput =
   inScope(world, async (scope) => {
     const swarm = (await readSwarm(scope, id)) as Swarm;
     const outline = await readOutline(swarm, { filter: 'all', folded: [], ...selection });
-    const context = { swarm, now: Date.now(), withInput };
+    const context = {
+      swarm,
+      now: Date.now(),
+      withInput,
+      excerpts: new Map(),
+      budgetWait: undefined,
+    };
     const contents = outline.rows.map((row) => contentOf(row, context));
     const rows = outline.rows.flatMap((row) => {
       let level = '';

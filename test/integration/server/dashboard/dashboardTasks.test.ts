@@ -169,7 +169,7 @@ describe('dashboard search', () => {
     await (await consume(CHILDREN)).close();
     const group = await (await startParents(world)).group;
     const { read } = await open();
-    expect(await read(`task?key=${group}`)).toContain('0 of 3 tasks finished');
+    expect(await read(`task?key=${group}`)).toContain('0 of 3 tasks done');
     expect(await read(`task?key=${group}.1`)).toMatch(
       /pg:documents\/1 Queued It has not started yet.*master/,
     );
