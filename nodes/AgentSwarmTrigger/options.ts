@@ -500,7 +500,7 @@ export const commonOptions = {
   timeouts,
   storeInput: field.flag(
     'Store Input',
-    "Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores an excerpt of up to about 2 KiB, with secrets masked but not personal data. If it is off, Redis gets no output of steps either, so a retry needs n8n's saved execution and repeats its writes after a crash. Retries, dead letters and conversation messages are stored either way.",
+    "Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores an excerpt of up to about 2 KiB, with secrets masked but not personal data, and the whole rows of Run in Parallel for their download. If it is off, Redis gets no output of steps either, so a retry needs n8n's saved execution and repeats its writes after a crash. Retries, dead letters and conversation messages are stored either way.",
     { default: true },
   ),
 };
