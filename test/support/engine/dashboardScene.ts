@@ -84,6 +84,17 @@ const SUBTASKS: Record<string, string[]> = {
   'Battery suppliers': ['Cell makers', 'Price index', 'Recycling quotas'],
 };
 
+const ANSWERS: Record<string, string> = {
+  'Market size and growth': 'Sales have recovered since spring.',
+  'Competitor pricing': 'Prices differ most in installation.',
+  'Customer reviews': 'Noise is the main complaint.',
+  Germany: 'A grant covers part of the price.',
+  France: 'The grant depends on income.',
+  'Nordic brands': 'They lead in ground-source pumps.',
+  'German brands': 'Most also sell gas boilers.',
+  'Asian brands': 'They compete on price.',
+};
+
 const pick = <T>(values: readonly T[], at: number): T => values[at % values.length] as T;
 
 const failure = (
@@ -197,9 +208,10 @@ export async function startScene(
       });
       groups.push(group_id);
     } else if (end?.kind === 'succeeded') {
+      const answer = ANSWERS[title] ?? 'Five sources agree on the main findings.';
       await report(servers as World, item, {
         kind: 'complete',
-        result: { summary: `Five sources agree on the main findings.${text}`, confidence: 0.82 },
+        result: { summary: answer + text, confidence: 0.82 },
       });
     }
     if (end?.kind === 'failed' && queue !== 'market-research') {
