@@ -28,11 +28,13 @@ export function followTasks(): void {
     const inherited = caller && callerMeters.get(caller);
     const plan = inherited?.plan ?? followingPlanIn(flow);
     const notes = (caller && callerNotes.get(caller)) ?? notesIn(flow);
-    if (listRunsIn(flow).length > 0) beforeFirstNode(listRuns().followListRuns);
-    if (!plan && !notes) return;
+    const [hasTask, hasLists] = [Boolean(plan ?? notes), listRunsIn(flow).length > 0];
+    if (!hasTask && !hasLists) return;
     if (notes && failedCall) errorWatch().noteFailedCall(notes, failedCall);
     if (plan && failedCall) adoption().failWithCallee(failedCall);
     beforeFirstNode(async (context) => {
+      if (hasLists) await listRuns().followListRuns(context);
+      if (!hasTask) return;
       errorWatch().watchErrors(context, notes);
       if (plan) await adoption().adoptExecution(context, { plan, inherited });
       await steps().followAttempt(context);

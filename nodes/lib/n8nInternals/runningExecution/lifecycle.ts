@@ -130,6 +130,7 @@ function subscribe(subscription: Subscription): void {
   }
 }
 
+/** Call this once per execution. A second call would undo what the first `prepare` has done to the node types. */
 function beforeFirstNode(workflow: RunningWorkflow, prepare: Prepare): void {
   const registry = workflow.nodeTypes;
   const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) =>
