@@ -75,7 +75,7 @@ local function read_task(key)
     -- Its end
     'ended', 'canceled_at', 'canceled_by', 'resendable',
     -- The earlier and the next tasks with this key
-    'past', 'copied', 'not_done', 'open_executions', 'stopped_fence', 'ahead', 'ahead_sent', 'ahead_until', 'call',
+    'past', 'copied', 'not_done', 'open_executions', 'worker', 'stopped_fence', 'ahead', 'ahead_sent', 'ahead_until', 'call',
     -- The response cache, the journal and the conversation
     'answers', 'steps', 'conversation', 'withdrawn')
   task.crashes = tonumber(task.crashes) or 0

@@ -221,7 +221,9 @@ local function start_next(key, task, delivery, is_replay)
   local kept = is_replay and read_fields(key, unpack(KEPT)) or {}
   kept.not_done, kept.copied, kept.stopped_fence = task.not_done, task.copied, task.stopped_fence
   -- After a replay or resend, a Cancel must still find the executions of the earlier attempts.
-  if is_replay or not is_other_content(task, delivery.fingerprint) then kept.open_executions = task.open_executions end
+  if is_replay or not is_other_content(task, delivery.fingerprint) then
+    kept.open_executions, kept.worker = task.open_executions, task.open_executions and task.worker
+  end
   redis.call('DEL', key)
   -- Wake the other deliveries with this idempotency key, so that one of them becomes next in line.
   wake_waiters(key, task)
