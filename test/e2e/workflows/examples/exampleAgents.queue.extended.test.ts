@@ -254,6 +254,8 @@ describe('document-pipeline.json', () => {
     await world.tasks.named(String(sent?.key), 'retrying');
     expect(await sql("SELECT status FROM documents WHERE title = 'Bad'")).toEqual([['started']]);
     expect(await examples.send(workflow, 'Dispatch')).toEqual([]);
+    // Further attempts would send LLM requests during the next tests.
+    await world.n8n.api.deactivate(workflow.id);
   });
 });
 

@@ -1,3 +1,6 @@
+import { claimsOfStub, stubOf } from '../../../../src/base/domain/result';
+import { claimId } from '../../../../src/base/messages/claims';
+import { Keys } from '../../../../src/base/redis/keys';
 import { DAY_MS } from '../../../../src/base/core/time';
 import { withPublisher } from '../../../../src/base/rabbitmq/publisher';
 import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
@@ -78,9 +81,11 @@ test.each([
   ['has lost its payload', () => 'x'.repeat(20_000)],
 ])('a row whose result %s runs again', async (_title, answer) => {
   await world.consume({}, workerOf(world, answer));
-  await (await sendList(world, ONE)).collect();
-  const payloads = await world.keys.client.keys(`${world.keys.prefix}:*:claim`);
-  for (const key of payloads) await world.keys.client.del(key);
+  const first = await sendList(world, ONE);
+  await first.collect();
+  const stored = await world.keys.client.hget(first.keys.results, '0');
+  for (const claim of claimsOfStub(stubOf({ result: JSON.parse(String(stored)) })))
+    await world.keys.client.del(new Keys(world.redis.prefix).claim(claimId(claim)));
   expect((await sendList(world, ONE)).taken).toEqual([]);
 });
 
