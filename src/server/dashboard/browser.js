@@ -37,7 +37,7 @@ function showSelection(root) {
   const text = root.querySelector(ALL_BOX)?.checked ? 'All pages selected' : `${count} selected`;
   for (const label of all('[data-selected]', root)) label.textContent = count > 0 ? text : '';
   for (const button of all('#selection button', root)) button.disabled = count === 0;
-  }
+}
 
 document.addEventListener('change', ({ target }) => {
   if (!target.matches(`${ROW_BOX}, ${ALL_BOX}`)) return;

@@ -1,7 +1,6 @@
-import { claimsOfStub, stubOf } from '../../../../src/base/domain/result';
+import { DAY_MS } from '../../../../src/base/core/time';
 import { claimId } from '../../../../src/base/messages/claims';
 import { Keys } from '../../../../src/base/redis/keys';
-import { DAY_MS } from '../../../../src/base/core/time';
 import { withPublisher } from '../../../../src/base/rabbitmq/publisher';
 import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
 import { replay, type ReplayOptions } from '../../../../src/engine/deadLetters/replay';
@@ -83,8 +82,9 @@ test.each([
   await world.consume({}, workerOf(world, answer));
   const first = await sendList(world, ONE);
   await first.collect();
-  const stored = await world.keys.client.hget(first.keys.results, '0');
-  for (const claim of claimsOfStub(stubOf({ result: JSON.parse(String(stored)) })))
+  const completion = await world.keys.client.hget(first.keys.completions, '0');
+  const { claims = [] } = JSON.parse(String(completion)) as { claims?: string[] };
+  for (const claim of claims)
     await world.keys.client.del(new Keys(world.redis.prefix).claim(claimId(claim)));
   expect((await sendList(world, ONE)).taken).toEqual([]);
 });
