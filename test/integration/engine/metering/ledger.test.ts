@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto';
+
 import * as fc from 'fast-check';
 
 import { bookAbandonedRequests, type BudgetSettings, type LiveToken } from '../../../../src';
@@ -40,6 +42,10 @@ const AT_ONCE = { maxMs: 0 };
 
 const setClock = (ms: number) => jest.mocked(currentTime).mockReturnValue(ms);
 
+/** Each test has its own workflow, because an estimate depends on the workflow's earlier responses in this process. */
+let ownWorkflow: { id: string; name: string };
+beforeEach(() => void (ownWorkflow = { id: randomUUID(), name: 'Leads' }));
+
 // Fix the clock at noon, so that no test crosses midnight.
 beforeEach(() => void setClock(Date.parse('2026-12-15T12:00Z')));
 
@@ -50,6 +56,7 @@ const costs = (budget: Partial<BudgetSettings>, more: CostsOptions = {}) =>
     prices: PRICES,
     budget: { ifUsedUp: 'dead_letter', ...budget },
     withRedis: withRedisOf(world.redis),
+    workflow: ownWorkflow,
     ...more,
   });
 
@@ -147,16 +154,23 @@ test('for any sequence of request events, the recorded costs match the expected 
         tenant: name,
         workflow: { id: name, name },
       };
-      const open: (Awaited<ReturnType<typeof send>> & { max: number; hasVanished?: boolean })[] =
-        [];
-      const bill = { calls: 0, cents: 0, estimated: 0 };
-      const add = (cents: number, estimated: number) =>
+      const open: (Awaited<ReturnType<typeof send>> & {
+        max: number;
+        /** What is reported if the request is interrupted. */
+        likely: number;
+        hasVanished?: boolean;
+      })[] = [];
+      let longestResponse: number | undefined;
+      /** Reports show `cents`, and budgets count `charged`. */
+      const bill = { calls: 0, cents: 0, charged: 0, estimated: 0 };
+      const add = (cents: number, charged: number, estimated: number) =>
         Object.assign(bill, {
           calls: bill.calls + 1,
           cents: bill.cents + cents,
+          charged: bill.charged + charged,
           estimated: bill.estimated + estimated,
         });
-      const paid: PaidCall[] = [];
+      const paid: { call: PaidCall; cents: number; charged: number }[] = [];
       let hasReported = false;
       const sweep = () => bookAbandonedRequests(withRedisOf(world.redis));
       /**
@@ -185,19 +199,21 @@ test('for any sequence of request events, the recorded costs match the expected 
             },
           );
           const held = open.reduce((sum, { max }) => sum + max, 0);
-          expect(sent !== undefined).toBe(bill.cents + held + tokens <= LIMIT);
-          if (sent) open.push({ ...sent, max: tokens });
+          expect(sent !== undefined).toBe(bill.charged + held + tokens <= LIMIT);
+          const likely = Math.min(tokens, longestResponse ?? tokens);
+          if (sent) open.push({ ...sent, max: tokens, likely });
         } else if (kind === 'sweep') {
           await Promise.all([sweep(), sweep()]);
         } else if (kind.startsWith('report')) {
           const earlier = kind === 'report' ? undefined : paid.splice(0, which);
           const report = { model: 'm', requests: 1, input: 0, cached: 0, output: 0 };
           if (earlier?.length === 0) continue;
-          await costs({}, payer).report({ ...report, cost: tokens * CENT }, earlier);
-          const replaced = (earlier ?? []).reduce((sum, { used }) => sum + used.cost / CENT, 0);
+          const calls = earlier?.map(({ call }) => call);
+          await costs({}, payer).report({ ...report, cost: tokens * CENT }, calls);
           bill.calls += earlier ? 0 : 1;
-          bill.cents += tokens - replaced;
-          bill.estimated -= (earlier ?? []).filter(({ isEstimate }) => isEstimate).length;
+          for (const field of ['cents', 'charged'] as const)
+            bill[field] += tokens - (earlier ?? []).reduce((sum, old) => sum + old[field], 0);
+          bill.estimated -= (calls ?? []).filter(({ isEstimate }) => isEstimate).length;
           hasReported = true;
         } else if (request && kind === 'vanish') {
           if (!request.hasVanished) await request.vanish();
@@ -205,16 +221,18 @@ test('for any sequence of request events, the recorded costs match the expected 
         } else if (request) {
           open.splice(open.indexOf(request), 1);
           request.reconnect();
-          const { charge, max } = request;
+          const { charge, max, likely } = request;
           const output = Math.min(tokens, max);
-          const book = (booking: Booking) => {
-            paid.push(charge.callOf(booking));
+          if (kind === 'respond') longestResponse = Math.max(longestResponse ?? 0, output);
+          const book = (booking: Booking, cents: number, charged: number, estimated: number) => {
+            paid.push({ call: charge.callOf(booking), cents, charged });
+            add(cents, charged, estimated);
             return charge.book(booking);
           };
           const response = charge.bookingOf({ input: 1, output, by: 'provider' });
           const ends = {
-            respond: () => book(response).then(() => add(output, 0)),
-            'time out': () => book(charge.estimate).then(() => add(max, 1)),
+            respond: () => book(response, output, output, 0),
+            'time out': () => book(charge.estimate, likely, max, 1),
             unsent: () => charge.release(),
           };
           // Sometimes race with a sweep, in which another process records the estimated cost of abandoned requests.
@@ -223,7 +241,7 @@ test('for any sequence of request events, the recorded costs match the expected 
       }
       for (const request of open) {
         if (!request.hasVanished) await request.vanish();
-        add(request.max, 1);
+        add(request.likely, request.max, 1);
       }
       await sweep();
 
@@ -238,7 +256,7 @@ test('for any sequence of request events, the recorded costs match the expected 
       }
       // Costs passed to `report` are recorded even above the budget, so check the limit only if `report` was never
       // called.
-      if (!hasReported) expect(bill.cents).toBeLessThanOrEqual(LIMIT);
+      if (!hasReported) expect(bill.charged).toBeLessThanOrEqual(LIMIT);
       // Stop the heartbeat timers of the simulated dead processes.
       await Promise.all(open.map(({ charge }) => charge.release()));
     },
@@ -296,25 +314,25 @@ test('a reported cost that exceeds the budget is still recorded, and the followi
 
 describe('a failed LLM request', () => {
   const errorWith = (more: object, message = 'x') => Object.assign(new Error(message), more);
-  const RESERVED = { calls: 1, cost_usd: 0.5, is_estimated: true };
+  const ESTIMATE = { calls: 1, cost_usd: 0.5, is_estimated: true };
   const completion = { usage: { prompt_tokens: 7, completion_tokens: 3 } };
   const NO_TOKENS = { calls: 1, input_tokens: 0, cached_tokens: 0, output_tokens: 0 };
 
   test.each<[what: string, error: object, booked: unknown]>([
     [
-      'its reserved cost after a timeout',
+      'an estimate after a timeout',
       errorWith({}, 'Request timed out.'),
-      expect.objectContaining(RESERVED),
+      expect.objectContaining(ESTIMATE),
     ],
     [
-      'its reserved cost after a lost connection',
+      'an estimate after a lost connection',
       errorWith({ code: 'ECONNRESET' }),
-      expect.objectContaining(RESERVED),
+      expect.objectContaining(ESTIMATE),
     ],
     [
-      'its reserved cost after a proxy timeout',
+      'an estimate after a proxy timeout',
       errorWith({ status: 524 }),
-      expect.objectContaining(RESERVED),
+      expect.objectContaining(ESTIMATE),
     ],
     [
       'an unknown amount after a server error',
@@ -414,8 +432,8 @@ test('an exhausted budget does not reject requests to a free model', async () =>
 describe('a monthly budget', () => {
   const spend = (day: string, dollars: number) =>
     recordCosts(withRedisOf(world.redis), {
-      ...{ tasks: [], workflow: { id: 'w', name: 'Work' }, provider: 'openai', model: 'm', day },
-      ...{ tenant: 'acme', budgets: ['w', 'w\nacme'] },
+      ...{ tasks: [], workflow: ownWorkflow, provider: 'openai', model: 'm', day },
+      ...{ tenant: 'acme', budgets: [ownWorkflow.id, `${ownWorkflow.id}\nacme`] },
       used: { calls: 1, input: 1, cached: 0, output: 1, cost: dollars * DOLLAR, unpriced: 0 },
     });
 
@@ -481,19 +499,17 @@ test.each(['perDay', 'perTask', 'perSwarm'] as const)(
   async (field) => {
     const tasks = { tasks: await runningTasks(1), isAlone: true };
     const budget = { [field]: 300 * CENT };
-    const workflow = { id: field, name: '' };
-    const { charge } = await send(budget, 250, { tasks, workflow });
+    const { charge } = await send(budget, 250, { tasks });
     await charge.book(charge.estimate);
     expect(await total()).toMatchObject({ cost_usd: 1, output_tokens: 100, is_estimated: true });
-    await expect(send(budget, 51, { tasks, workflow })).rejects.toThrow('$2.50');
-    await send(budget, 50, { tasks, workflow });
+    await expect(send(budget, 51, { tasks })).rejects.toThrow('$2.50');
+    await send(budget, 50, { tasks });
   },
 );
 
 test('an aborted request is reported no longer than the longest response so far', async () => {
-  const options = { workflow: { id: 'short answers', name: 'Short answers' } };
-  await respond((await send({}, 250, options)).charge, 7);
-  const { charge } = await send({}, 250, options);
+  await respond((await send({}, 250)).charge, 7);
+  const { charge } = await send({}, 250);
   await charge.book(charge.estimate);
   expect(await total()).toMatchObject({ calls: 2, output_tokens: 14 });
 });
