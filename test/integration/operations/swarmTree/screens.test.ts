@@ -63,14 +63,14 @@ async function open(secret = ENV.AGENT_SWARM_PASSWORD, readOnly = false) {
 test("the swarm screen lists the swarm's problems and HTML-escapes task names", async () => {
   const { id, html, read, visit } = await open();
   const text = await read(`swarm?id=${id}`);
-  expect(text).toContain('1 of 3 tasks done');
+  expect(text).toContain('0 of 3 tasks done 1 dead letter 1 retrying 1 queued');
   expect(text).toMatch(/is snoozed: HTTP 503\. Attempt 1 of \d+ starts in .*Retry now/);
   expect(text).toContain('is a dead letter: there is no such page.');
   expect(text).toContain('No trigger consumes the queue "idle".');
   expect(html).toContain('Topic &lt;a&gt;');
   expect(html).not.toMatch(/Topic <| style=|NaN|undefined/);
   expect(await read('swarms')).toContain(
-    'Topic of the swarm Research Running 1 of 3 tasks · 1 failed',
+    'Topic of the swarm Research Running 0 of 3 tasks done · 1 failed',
   );
   const paths = [
     'swarm',
