@@ -39,15 +39,19 @@ async function consumedBefore(cluster: string): Promise<void> {
 const found = async (vhost?: string) =>
   (await queueIdOfQueue(redis, 'documents', vhost)).split('|')[0];
 
-/** Simulates a trigger whose process was killed a minute ago, by backdating its reports. */
-async function killed(cluster: string): Promise<void> {
+async function shiftReport(cluster: string, ms: number): Promise<void> {
   const { queueId } = registered(cluster);
-  await redis.ask((client) => client.hincrby(redis.keys.queueReports(), queueId, -60_000));
+  await redis.ask((client) => client.hincrby(redis.keys.queueReports(), queueId, ms));
 }
+
+/** Simulates a trigger whose process was killed a minute ago, by backdating its reports. */
+const killed = (cluster: string) => shiftReport(cluster, -60_000);
 
 it('a queue name resolves to the RabbitMQ cluster where the queue was most recently consumed', async () => {
   const blue = await consume('blue');
   await blue.finish();
+  // Backdate the stop, whose time is stored as a negative number. Otherwise both may stop in the same millisecond.
+  await shiftReport('blue', 60_000);
   const green = await consume('green');
   expect(await found()).toBe('green');
   await green.finish();

@@ -101,7 +101,9 @@ test('a row whose task has fanned out runs again, because the workers of its sub
     }),
   );
   expect(await (await sendList(world, ONE)).collect()).toMatchObject([{ result: 'done' }]);
-  expect((await sendList(world, ONE)).taken).toEqual([]);
+  const second = await sendList(world, ONE);
+  expect(second.taken).toEqual([]);
+  expect(await second.collect()).toMatchObject([{ result: 'done' }]);
 });
 
 test.each([
