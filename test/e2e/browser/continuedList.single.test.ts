@@ -42,7 +42,8 @@ async function picture(page: Page, name: string): Promise<void> {
 
 test('a list is stopped in the editor, downloaded, continued, and stopped with its results on the dashboard', async () => {
   const { api } = world.n8n;
-  const name = `leads ${world.keys.prefix}`;
+  // n8n finds a table by part of its name, so "leads" here would catch the tutorial of another test.
+  const name = `companies ${world.keys.prefix}`;
   const table = await createTable(world.n8n, name, ['company', 'notes', 'summary', 'error']);
   await table.insert(ROWS);
   const example = personalise(
