@@ -175,7 +175,8 @@ test.concurrent(
             own.stop(),
           ],
           ...[own.call(sub.workflowId), ask],
-          recorder.http('Lost', '/chat/completions', chatBody('max_tokens: 100, '), {
+          // Fewer tokens than a response has, so the estimate is the same on a worker that has seen none.
+          recorder.http('Lost', '/chat/completions', chatBody('max_tokens: 8, '), {
             onError: 'continueRegularOutput',
           }),
           recorder.http('Speech', '/audio/speech', {
@@ -198,9 +199,9 @@ test.concurrent(
         'Root: Metered by "Trigger": 1 LLM request, $0.010',
       ]);
       expect(withoutWaits(hintsOf(await execution(2)))).toEqual([
-        'Trigger: LLM requests of this execution: 3 sent (1 failed), about $0.61, 1 estimated, 1 reused from an earlier attempt',
+        'Trigger: LLM requests of this execution: 3 sent (1 failed), about $0.52, 1 estimated, 1 reused from an earlier attempt',
         'Root: Metered by "Trigger": 0 LLM requests, 1 reused from an earlier attempt',
-        'Lost: Metered by "Trigger": 1 LLM request (1 failed), about $0.10, 1 estimated',
+        'Lost: Metered by "Trigger": 1 LLM request (1 failed), about $0.0080, 1 estimated',
         'Speech: Metered by "Trigger": 1 LLM request, 1 without a price',
         'Report: Metered by "Trigger": corrects the cost of earlier LLM requests by $0.50',
       ]);
@@ -209,7 +210,7 @@ test.concurrent(
       ]);
       expect((await recorder.ended('a')).usage).toMatchObject({
         calls: 4,
-        cost_usd: 0.62,
+        cost_usd: 0.528,
         is_estimated: true,
       });
     }),
