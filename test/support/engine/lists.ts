@@ -21,7 +21,7 @@ const WORKER = 'the worker';
 
 /** Returns a host that answers each row, unless `failureOf` fails it. */
 export function workerOf(
-  world: World,
+  world: Pick<World, 'redis'>,
   answer: (row: JsonObject, item: DeliveryItem) => Promise<Json | undefined> | Json | undefined,
   failureOf: (row: JsonObject) => RunEnd | undefined = () => undefined,
 ): TestHost {
