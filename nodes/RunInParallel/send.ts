@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type ChildRequest, fanOut, publisherOf, sha256 } from '../../src/internal';
+import { type ChildRequest, fanOut, publisherOf, sha256, sha256OfList } from '../../src/internal';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { readBrokerSettings } from '../lib/forms/credentials';
 import { type ContinuedGroup, originOf, placeOf } from './earlierRuns';
@@ -37,7 +37,7 @@ export function sender(
       files: request.files?.sha256,
     }));
     const sentBy = part === 0 ? origin.name : `${origin.name} ${sha256(wanted.join())}`;
-    const asked = [sentBy, sha256(JSON.stringify(content))];
+    const asked = [sentBy, await sha256OfList(content)];
     // The publisher connects lazily, so a resumed execution with nothing left to send can collect its results while
     // RabbitMQ is down.
     const publisher = publisherOf(await readBrokerSettings(context));

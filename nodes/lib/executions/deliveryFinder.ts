@@ -342,7 +342,9 @@ function readStartItems(context: FinderContext): NodeOutput {
     const output = outputOf(proxy, name);
     if (!output) continue;
     const all = withTasks(context, name, output.all);
-    if (isUnclear) return { all, paired: () => undefined };
+    // Pairing is slow, and can only tell which of several tasks an item belongs to.
+    const isUseless = all.length < 2 || all.every(({ json }) => markOf(json) === undefined);
+    if (isUnclear || isUseless) return { all, paired: () => undefined };
     const byJson = new Map(output.all.map(({ json }, at) => [json, all[at]]));
     return {
       all,

@@ -15,6 +15,9 @@ import { integer } from '../core/validation';
  */
 const JOIN_WHEN = ['all', 'at_least', 'first_success'] as const;
 
+/** The highest value of Max Tasks. */
+export const MAX_CHILDREN = 100_000;
+
 export const groupSchema = z
   .object({
     joinWhen: z.enum(JOIN_WHEN).default('all'),
@@ -35,7 +38,7 @@ export const groupSchema = z
     /** How long a group is kept after its join task has ended, in ms (1 min to 90 days). */
     deduplicationMs: integer(60_000, 90 * DAY_MS).default(DAY_MS),
     /** Maximum number of children in a group. */
-    maxChildren: integer(1, 100_000).default(10_000),
+    maxChildren: integer(1, MAX_CHILDREN).default(10_000),
     /** Maximum nesting depth of fan-outs. The children of a top-level task have depth 1. */
     maxDepth: integer(1, 32).default(5),
   })

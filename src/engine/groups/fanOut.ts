@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { messageFieldError } from '../../base/core/depth';
 import { RejectedError, ValidationError } from '../../base/core/errors';
 import { sha256 } from '../../base/core/sha256';
+import { mapYielding } from '../../base/core/yielding';
 import { startLineage } from '../../llm/spending/swarmLedger';
 import {
   type GroupMembership,
@@ -30,6 +31,7 @@ import { contentOf, matchChildren, type Positions } from './matchChildren';
 import { delegate, type Parent, readParentTask, tenantMark } from './parent';
 import type { TakenResult } from './progress';
 import { publishChildren, type PublishedChildren } from './publishChildren';
+import { tooManyTasks } from './tooManyTasks';
 
 /*
  * A fan-out sends tasks (the children) as a group. The group has three states in Redis:
@@ -44,6 +46,8 @@ import { publishChildren, type PublishedChildren } from './publishChildren';
 
 export interface FanOutWork {
   readonly count: number;
+  /** Whether the children are the node's input items, and not the entries of Task List. */
+  readonly areItems?: boolean;
   /** Returns the request for a child. All requests are validated before anything is stored or sent. */
   request(index: number): ChildRequest;
   readonly publisher: CheckingPublisher;
@@ -153,7 +157,7 @@ const KEPT_MS = MAX_DELAY_MS + DAY_MS;
 export async function fanOut(work: FanOutWork, continuation?: Continuation): Promise<FannedOut> {
   const { count, parent, publisher, traceparent } = work;
   if (work.dryRun) {
-    checkFanOut(work);
+    await checkFanOut(work);
     return { group_id: DRY_GROUP, children: count, published: 0, failed: 0, known: false };
   }
   const { settings, dispatchSettings, round, inherited, joinTenant, readChildren } =
@@ -176,7 +180,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const isSuccessor = isFirst && !continuation;
     const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
-    const children = readChildren(group);
+    const children = await readChildren(group);
     const isAwaited = continuation?.hasCaller || parentTask?.isOfConversation;
     const join: JoinSpec = {
       intent: settings.joinIntent,
@@ -283,7 +287,7 @@ export async function foreseeGroup(
   const parentTask = parent && (await work.withRedis((redis) => readParentTask(redis, parent)));
   const group = groupIdOf(work, parentTask?.since, work.origin);
   const lifetimeMs = settings.deadlineMs + keptMsOf(work, settings);
-  return { group, rows: readChildren(group).map(contentOf), lifetimeMs };
+  return { group, rows: await mapYielding(await readChildren(group), contentOf), lifetimeMs };
 }
 
 /** The part of `FanOutWork` that can be validated without RabbitMQ or Redis. */
@@ -294,8 +298,8 @@ type FanOutRequest = Omit<FanOutWork, 'publisher' | 'withRedis' | 'place'>;
  *
  * @throws ValidationError when there are no children, too many, or an invalid one
  */
-export function checkFanOut(work: FanOutRequest): void {
-  readFanOut(work).readChildren(DRY_GROUP);
+export async function checkFanOut(work: FanOutRequest): Promise<void> {
+  await readFanOut(work).readChildren(DRY_GROUP);
 }
 
 /** Validates a fan-out, except for its children: `readChildren` does that, because their IDs depend on the group. */
@@ -303,14 +307,14 @@ function readFanOut(work: FanOutRequest) {
   const { count, parent } = work;
   const settings = readSettings(groupSchema, work.settings ?? {});
   const dispatchSettings = readSettings(dispatchSchema, work.dispatch ?? {});
-  checkCount(count, settings);
+  checkCount(work, settings);
   const round = parent ? (parent.round ?? 0) + 1 : 0;
   checkRound(round, dispatchSettings.maxRounds);
   const inherited = inheritedTenant(work);
   const joinTenant = textIn(work.join?.tenant) ?? inherited?.name;
   checkJoin({ intent: settings.joinIntent, ...work.join, tenant: joinTenant });
   const readChildren = (group: string) =>
-    Array.from({ length: count }, (_, index) => {
+    mapYielding(Array.from({ length: count }), (_, index) => {
       const request = work.request(index);
       const tenant = isBlank(request.tenant) ? inherited?.name : request.tenant;
       return readChild(index, { ...request, tenant }, group, dispatchSettings);
@@ -325,7 +329,9 @@ function inheritedTenant({ parent, tenant }: FanOutRequest): TaskTenant | undefi
   return name === undefined ? undefined : { name, isFixed: parent?.tenant?.isFixed ?? false };
 }
 
-function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: GroupSettings): void {
+function checkCount(work: FanOutRequest, settings: GroupSettings): void {
+  const { count } = work;
+  const { maxChildren, joinWhen, atLeast = 1 } = settings;
   if (count < 1) {
     throw new ValidationError(
       'Task List',
@@ -333,13 +339,7 @@ function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: Group
       'Fan out at least one task, or continue without this node.',
     );
   }
-  if (count > maxChildren) {
-    throw new ValidationError(
-      'Task List',
-      `has ${count} tasks, more than ${maxChildren}`,
-      'Split them into several groups, or raise Max Tasks.',
-    );
-  }
+  if (count > maxChildren) throw tooManyTasks(work, maxChildren);
   if (joinWhen === 'at_least' && atLeast > count) {
     throw new ValidationError(
       'Min Successes',

@@ -1,6 +1,7 @@
 import { chunksOf } from '../../base/core/chunks';
 import { getOrInsert } from '../../base/core/maps';
 import { sha256 } from '../../base/core/sha256';
+import { mapYielding } from '../../base/core/yielding';
 import { fingerprint } from '../../base/domain/taskBody';
 import type { RedisClient } from '../../base/redis/client';
 import { readGroupRecord } from '../../base/redis/groupRecord';
@@ -67,7 +68,10 @@ export async function matchChildren(
   const { total = 0, joinSpec } = await readGroupRecord(redis, group, 'total', 'joinSpec');
   if (isSentFor({ asked: joinSpec?.asked, count: total }, { asked, count: current.length }))
     return undefined;
-  return matchContents(await readContents(redis, group, total), current.map(contentOf));
+  return matchContents(
+    await readContents(redis, group, total),
+    await mapYielding(current, contentOf),
+  );
 }
 
 /** Returns the `contentOf` of each child of a group, if the group has stored it. */

@@ -1,4 +1,5 @@
 import { messageOf, RejectedError } from '../../base/core/errors';
+import { timeSlices } from '../../base/core/yielding';
 import { parseMembership } from '../../base/domain/groups';
 import type { Outgoing } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
@@ -88,10 +89,12 @@ export async function publishChildren(
   };
 
   const window = new Window(maxUnconfirmed);
+  const yieldIfDue = timeSlices();
   let failure: Error | undefined;
   const stored = () => storedMessages(redis, unpublished, result.children);
   for await (const [index, message] of messages?.entries() ?? stored()) {
     await window.waitForSpace();
+    await yieldIfDue();
     if (failure) break;
     const publishing = publish(index, message).catch((error: unknown) => {
       failure ??= error as Error;

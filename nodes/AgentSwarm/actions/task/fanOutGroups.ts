@@ -7,8 +7,10 @@ import {
   type FanOutWork,
   type FileContent,
   groupSchema,
+  mapYielding,
   MINUTE_MS,
   splitList,
+  timeSlices,
 } from '../../../../src/internal';
 import { verifyTokenForChange } from '../../../lib/executions/deliveryFinder';
 import { readGroupSource } from '../../../lib/executions/groupSource';
@@ -136,7 +138,7 @@ export async function planGroups(
   const plan = async (batch: Batch): Promise<PlannedGroup> => {
     const group = { ...batch, ...(await read(batch)) };
     // Skip the check if there is only one group, because `fanOut` validates it before sending anything.
-    if (batches.length > 1 && (group.work.count > 0 || !allowsEmpty)) checkFanOut(group.work);
+    if (batches.length > 1 && (group.work.count > 0 || !allowsEmpty)) await checkFanOut(group.work);
     return group;
   };
   const groups = await mapGroups(batches, failed, plan);
@@ -156,7 +158,9 @@ export async function mapGroups<From extends { readonly items: readonly number[]
   act: (group: From) => Promise<GroupOrItems<To>>,
 ): Promise<GroupOrItems<To>[]> {
   const mapped: GroupOrItems<To>[] = [];
+  const yieldIfDue = timeSlices();
   for (const group of groups) {
+    await yieldIfDue();
     if (Array.isArray(group)) mapped.push(group);
     else mapped.push(await act(group).catch((error: unknown) => failed(error, group.items)));
   }
@@ -180,7 +184,9 @@ async function readBatches(run: GroupRun): Promise<GroupOrItems<Batch>[]> {
   const given = parameters.text('options.delivery', taskField.delivery.displayName);
   const all: GroupOrItems<Batch>[] = [];
   const byDelivery = new Map<string | undefined, Batch>();
+  const yieldIfDue = timeSlices();
   for (const index of context.getInputData().keys()) {
+    await yieldIfDue();
     try {
       const delivery = await finder.findIfAny(index, given(index));
       const last = byDelivery.get(delivery);
@@ -226,7 +232,7 @@ async function withFiles(
   requests: ChildRequest[],
   itemOf: (at: number) => number,
 ): Promise<ChildRequest[]> {
-  const taken = requests.map((request, at) => inputFiles.take(itemOf(at), request));
+  const taken = await mapYielding(requests, (request, at) => inputFiles.take(itemOf(at), request));
   if (taken.every(({ files }) => files.length === 0)) return requests;
   for (const [at, { files }] of taken.entries()) {
     if (at === 0 || itemOf(at) !== itemOf(at - 1)) await inputFiles.checkLimits(itemOf(at), files);
@@ -251,8 +257,8 @@ function groupReader(run: GroupRun, { form, knownFiles }: Pick<Planning, 'form' 
   const notify = (message: string) => hintOnce(context, message);
   const plan = planReader(run, notify);
   const withoutHeaders = headerFilter(context);
-  const childrenOf = (items: readonly number[]): ChildRequest[] => {
-    const requests = items.map((index) =>
+  const childrenOf = async (items: readonly number[]): Promise<ChildRequest[]> => {
+    const requests = await mapYielding(items, (index) =>
       childOf(withoutHeaders(values(index)), traceparent(index)),
     );
     const [request] = requests;
@@ -271,7 +277,7 @@ function groupReader(run: GroupRun, { form, knownFiles }: Pick<Planning, 'form' 
     const withRedis = await requireRedis(context);
     const token =
       delivery === undefined ? undefined : await verifyTokenForChange(context, delivery, withRedis);
-    const requests = childrenOf(items);
+    const requests = await childrenOf(items);
     const reach = new Reach(context);
     const checkRef = await reach.refs();
     for (const { ref } of requests) checkRef(ref);
@@ -282,6 +288,7 @@ function groupReader(run: GroupRun, { form, knownFiles }: Pick<Planning, 'form' 
       ...groupOf(values(first), form, context),
       traceparent: traceparent(first),
       count: children.length,
+      areItems: !isList,
       request: (index: number) => children[index] as ChildRequest,
       withRedis,
       passOn: reach.passOn,

@@ -5,7 +5,7 @@ import type {
   ITaskData,
 } from 'n8n-workflow';
 
-import type { WaitingExecution } from '../../../../src/internal';
+import { memoize, type WaitingExecution } from '../../../../src/internal';
 import { undeclared } from '../access/context';
 import { safely } from '../access/safely';
 
@@ -100,7 +100,7 @@ export interface NodeOutput {
 /** The object that `$('Node')` returns in n8n's data proxy. Both methods may throw. */
 interface ProxyNode {
   all(): INodeExecutionData[];
-  pairedItem(index: number): INodeExecutionData | undefined;
+  readonly pairedItem: (index: number) => INodeExecutionData | undefined;
 }
 
 type DataProxy = ReturnType<IExecuteFunctions['getWorkflowDataProxy']>;
@@ -116,7 +116,9 @@ export function outputOf(proxy: DataProxy, name: string): NodeOutput | undefined
     // Pass `true` to get whole items. Otherwise n8n returns only the `json` part of an item whose JSON contains binary
     // data.
     const node = (proxy.$ as (name: string, whole: boolean) => ProxyNode)(name, true);
-    return { all: node.all(), paired: (index) => safely(() => node.pairedItem(index)) };
+    // Each read of this property makes n8n evaluate the expression for the current node's outputs, which takes 1 ms.
+    const readMethod = memoize(() => node.pairedItem);
+    return { all: node.all(), paired: (index) => safely(() => readMethod()(index)) };
   });
 }
 

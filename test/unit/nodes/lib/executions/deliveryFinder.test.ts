@@ -351,3 +351,18 @@ describe('if the trigger outputs rows', () => {
     ]);
   });
 });
+
+test.each([
+  ['one task', [item('a')], 0],
+  ['several items, none of which is a task', [item(), item()], 0],
+  ['several tasks', [item('a'), item('b')], 2],
+])(
+  'with %s at the start, an item is paired only if that can tell its task',
+  async (_, start, calls) => {
+    const paired = jest.fn(() => 0);
+    const finder = new DeliveryFinder(around({ started: 'T', ran: { T: start }, paired }).context);
+    await finder.findIfAny(0, undefined);
+    finder.taskOf(0);
+    expect(paired).toHaveBeenCalledTimes(calls);
+  },
+);
