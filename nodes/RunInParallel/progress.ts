@@ -21,8 +21,17 @@ export async function showRunning(
   const where = url
     ? `<a href="${url}swarm?id=${encodeURIComponent(groups[0]?.id ?? '')}" target="_blank">Follow this swarm in the dashboard</a>`
     : 'To follow the swarm, open the dashboard (agent-swarm serve).';
-  hintOnce(context, `Running ${counted(tasks, 'task')}. ${where}`);
+  stateOf(context).progress = `Running ${counted(tasks, 'task')}. ${where}`;
+  showRunningAgain(context);
 }
+
+/** Repeats the last hint of `showRunning`, because n8n drops a node's hints when it wakes the execution. */
+export function showRunningAgain(context: IExecuteFunctions): void {
+  const { progress } = stateOf(context);
+  if (progress) hintOnce(context, progress);
+}
+
+const stateOf = (context: IExecuteFunctions): { progress?: string } => context.getContext('node');
 
 async function findDashboard(context: IExecuteFunctions): Promise<string | undefined> {
   const { vhost } = await readBrokerSettings(context);

@@ -27,7 +27,7 @@ import { checkTest, requireWorker, showWarnings } from './editorTest';
 import { failedItems } from './failures';
 import { checkResults } from './nextNodes';
 import { noteHandled, outputsOf } from './output';
-import { showRunning } from './progress';
+import { showRunning, showRunningAgain } from './progress';
 import { sender } from './send';
 import { StopGuard } from './stopGuard';
 import { showBudgetWait, showSummary } from './summary';
@@ -62,8 +62,12 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   await followListRuns(context);
   if (renewsFailure(context)) return [[], []];
   const isResumed = wasSuspended(context);
-  if (await staysSuspended(context)) return noItems();
   const chain = await readCallChain(context);
+  if (await staysSuspended(context, chain)) {
+    showTaken(context);
+    showRunningAgain(context);
+    return noItems();
+  }
   const hasCaller = awaitsResponse(chain, context.getExecutionContext?.()?.triggerNode?.name);
   const guard = new StopGuard(context, chain);
   let inPlace: InPlace | undefined;
@@ -112,7 +116,7 @@ async function sendAndCollect(
   const sent = withoutItems(groups);
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);
-  const plans = await takeOrSuspend(context, sent);
+  const plans = await takeOrSuspend(context, sent, chain);
   if (!plans) {
     await showRunning(context, sent, taken);
     return noItems();

@@ -9,6 +9,7 @@ import {
   watchForStoppedExecution,
 } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
+import type { ChainLink } from '../lib/n8nInternals/otherExecutions/callChain';
 import { waitingExecution } from '../lib/n8nInternals/otherExecutions/executionRecord';
 import {
   canSuspendAgain,
@@ -24,6 +25,8 @@ import type { Plan, SentGroup } from './types';
  */
 interface Suspension {
   readonly group: string;
+  /** A retry has another ID. Release 1.3.0 stored none. @compat 1.3.0 data */
+  readonly execution?: string;
   readonly wakeAt: number;
   readonly deadline: number;
 }
@@ -40,13 +43,16 @@ export const wasSuspended = (context: IExecuteFunctions): boolean =>
 const OUTAGE_DELAY_MS = 60_000;
 
 /**
- * Keeps an execution suspended during a Redis outage, because failing would lose the results of child tasks that are
- * still running. Called at the start of every run of the node. Applies only if n8n's timer woke the execution before
- * the group's deadline.
+ * Suspends an execution again, without reading its input, if n8n's timer woke it while its group is open. The same
+ * applies during a Redis outage, because failing would lose the results of child tasks that are still running. Called at
+ * the start of every run of the node.
  *
  * @returns true if the execution was suspended again
  */
-export async function staysSuspended(context: IExecuteFunctions): Promise<boolean> {
+export async function staysSuspended(
+  context: IExecuteFunctions,
+  chain: readonly ChainLink[] = [],
+): Promise<boolean> {
   const { suspension: last } = stateOf(context);
   stateOf(context).suspension = undefined;
   // Continue only if n8n's timer resumed the execution. Allow 100 ms, because timers may fire slightly early.
@@ -54,8 +60,11 @@ export async function staysSuspended(context: IExecuteFunctions): Promise<boolea
   const timer = timerOf(context);
   try {
     const withRedis = await requireRedis(context);
-    await withRedis((redis) => checkWakeUp(redis, last.group, last.wakeAt, timer));
-    return false;
+    const isOpen = await withRedis((redis) => checkWakeUp(redis, last.group, last.wakeAt, timer));
+    if (!isOpen || last.execution !== context.getExecutionId()) return false;
+    // The node cancels the groups of a stopped caller, and must first find all of them.
+    if (chain.some(({ status }) => status === 'canceled')) return false;
+    return (await suspendFor(context, last.group, chain)) === undefined;
   } catch (error) {
     if (!(error instanceof UnavailableError)) throw error;
     if (!timer.canRepeat || Date.now() >= last.deadline) return false;
@@ -71,27 +80,41 @@ export async function staysSuspended(context: IExecuteFunctions): Promise<boolea
 export async function takeOrSuspend(
   context: IExecuteFunctions,
   groups: readonly SentGroup[],
+  chain: readonly ChainLink[],
 ): Promise<Map<SentGroup, Plan> | undefined> {
   const plans = new Map<SentGroup, Plan>();
   if (groups.length === 0) return plans;
   const withRedis = await requireRedis(context);
-  const waiting = waitingExecution(context);
   // Wait for the last group first. It usually finishes last, so the execution only has to resume once.
   for (const group of [...groups].reverse()) {
-    const plan = await withRedis((redis) => takeGroup(redis, group.id, waiting));
+    let plan = await withRedis((redis) => takeGroup(redis, group.id, waitingExecution(context)));
     if (!plan) {
       const others = groups.filter((other) => other !== group && !plans.has(other));
       const open = [group, ...others].map(({ id }) => id);
       await withRedis((redis) => watchForStoppedExecution(redis, context.getInstanceId(), open));
-      const timer = timerOf(context);
-      const { wakeInMs, leftMs } = await withRedis((redis) => planWakeUp(redis, group.id, timer));
-      const now = Date.now();
-      await suspend(context, { group: group.id, wakeAt: now + wakeInMs, deadline: now + leftMs });
-      return undefined;
+      plan = await suspendFor(context, group.id, chain);
     }
+    if (!plan) return undefined;
     plans.set(group, plan);
   }
   return plans;
+}
+
+/** Suspends the execution until a group closes. If the group has closed in the meantime, returns its details instead. */
+async function suspendFor(
+  context: IExecuteFunctions,
+  group: string,
+  chain: readonly ChainLink[],
+): Promise<Plan | undefined> {
+  const withRedis = await requireRedis(context);
+  const timer = timerOf(context);
+  const { wakeInMs, leftMs } = await withRedis((redis) => planWakeUp(redis, group, timer));
+  const [wakeAt, deadline] = [Date.now() + wakeInMs, Date.now() + leftMs];
+  const callers = chain.slice(1).map(({ id }) => id);
+  const waiting = { ...waitingExecution(context), wakeAt, callers };
+  const plan = await withRedis((redis) => takeGroup(redis, group, waiting));
+  if (!plan) await suspend(context, { group, execution: waiting.execution, wakeAt, deadline });
+  return plan;
 }
 
 async function suspend(context: IExecuteFunctions, suspension: Suspension): Promise<void> {

@@ -63,13 +63,22 @@ export interface WaitingExecution {
   readonly secret?: string | undefined;
   /** When the execution's first node started, as Unix time in ms. Identifies the execution if there is no secret. */
   readonly startedAt?: number | undefined;
+  /**
+   * When the host's timer wakes the execution, as Unix time in ms. It identifies this wait without the execution's
+   * record, which can be huge. Release 1.3.0 stored neither this nor `callers`.
+   *
+   * @compat 1.3.0 data
+   */
+  readonly wakeAt?: number | undefined;
+  /** The IDs of the executions that wait for this one. */
+  readonly callers?: readonly string[] | undefined;
 }
 
 /**
  * Whether a suspended execution can be resumed.
  *
  * - `not_ready`: the execution is running, has ended, or is about to resume by itself.
- * - `foreign`: the execution is unknown to this n8n instance, although an unrelated execution may have the same ID.
+ * - `foreign`: the execution is not known to be of this n8n instance. An unrelated execution may have the same ID.
  */
 export type Readiness = 'ready' | 'not_ready' | 'foreign';
 

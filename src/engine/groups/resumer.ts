@@ -1,6 +1,7 @@
 import { backoffByAge } from '../../base/core/backoff';
 import { isAgentSwarmError, messageOf, RejectedError } from '../../base/core/errors';
 import { currentTime } from '../../base/core/time';
+import { sleep } from '../../base/core/timers';
 import type { RunHost, WaitingExecution } from '../../base/domain/host';
 import type { RunEnd } from '../../base/domain/outcome';
 import type { Deliver } from './joins';
@@ -23,6 +24,8 @@ const QUIET_MS = 600_000;
 const NO_EFFECT_MS = 10_000;
 /** Maximum number of accepted resume requests that are tracked in memory. */
 const MAX_ACCEPTED = 1000;
+/** A resume request that takes longer goes on in the background, so that it does not hold up other groups. */
+const PATIENCE_MS = 5000;
 
 interface ResumerOptions {
   readonly host: Pick<RunHost, 'resume' | 'endOf' | 'readiness'>;
@@ -44,6 +47,8 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
   let quietUntil = 0;
   /** When n8n first accepted a resume request, by group ID. */
   const accepted = new Map<string, number>();
+  /** The groups with a try in progress. A second request would make n8n load the execution's record once more. */
+  const inFlight = new Set<string>();
 
   async function report(group: string, execution: string, error: unknown): Promise<void> {
     const message = messageOf(error);
@@ -69,10 +74,11 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
     return end?.kind !== 'waiting';
   }
 
-  return async ({ group, waiting, closedAt }) => {
-    // Nothing to resume: the execution has not called `takeGroup` yet, and will find the group closed when it does.
-    if (!waiting) return undefined;
-    const waitedMs = Math.max(0, currentTime() - closedAt);
+  async function tryOnce(
+    group: string,
+    waiting: WaitingExecution,
+    waitedMs: number,
+  ): ReturnType<Deliver> {
     const declined = { declineMs: backoffByAge(waitedMs, DECLINE) };
     try {
       const readiness = (await host.readiness?.(waiting)) ?? 'ready';
@@ -86,6 +92,19 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
       await report(group, waiting.execution, error);
     }
     return backoffByAge(waitedMs, BACKOFF);
+  }
+
+  return async ({ group, waiting, closedAt }) => {
+    // Nothing to resume: the execution has not called `takeGroup` yet, and will find the group closed when it does.
+    if (!waiting) return undefined;
+    const waitedMs = Math.max(0, currentTime() - closedAt);
+    const againMs = backoffByAge(waitedMs, BACKOFF);
+    if (inFlight.has(group)) return againMs;
+    inFlight.add(group);
+    const ended = new AbortController();
+    const trying = tryOnce(group, waiting, waitedMs).finally(() => inFlight.delete(group));
+    const late = sleep(PATIENCE_MS, ended.signal).then(() => againMs);
+    return await Promise.race([trying, late]).finally(() => ended.abort());
   };
 }
 

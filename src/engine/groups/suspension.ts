@@ -75,20 +75,23 @@ export async function planWakeUp(
  * earlier, records that failure for alerting.
  *
  * @param wakeAt when the timer was due (Unix time in ms, by the local clock)
+ * @returns whether the group is still open
  */
 export async function checkWakeUp(
   redis: RedisClient,
   group: string,
   wakeAt: number,
   { leadMs }: HostTimer,
-): Promise<void> {
+): Promise<boolean> {
   const { installation, now, deadline, closedAt } = await readTimes(redis, group);
+  const isOpen = closedAt === Infinity && now < deadline;
   const lateMs = Date.now() - wakeAt;
   // A timer that is late by more than one polling interval means that n8n was down. Triggers cannot resume an execution
   // while n8n is down, so do not record a missed resume.
-  if (lateMs > INTERVAL.minMs) return;
+  if (lateMs > INTERVAL.minMs) return isOpen;
   const unclaimedMs = now - lateMs - leadMs - Math.min(deadline, closedAt);
   if (unclaimedMs > GRACE_MS / 2) await recordMissedResume(redis, installation, group);
+  return isOpen;
 }
 
 const TIME_FIELDS = ['queueId', 'openedAt', 'deadline', 'closedAt'] as const;

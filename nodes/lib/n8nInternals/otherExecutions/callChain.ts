@@ -8,6 +8,7 @@ import type {
   WorkflowExecuteMode,
 } from 'n8n-workflow';
 
+import type { WaitingExecution } from '../../../../src/internal';
 import { undeclared } from '../access/context';
 import { reportMissing } from '../access/report';
 import { n8nService } from '../access/services';
@@ -37,6 +38,7 @@ interface StoredExecution {
   readonly mode?: WorkflowExecuteMode;
   readonly status?: ExecutionStatus;
   readonly workflowId?: string;
+  readonly waitTill?: Date | null;
   readonly retrySuccessId?: string | null;
   readonly data?: IRunExecutionData | undefined;
   readonly workflowData?: Pick<IWorkflowBase, 'id' | 'nodes'> & Partial<IWorkflowBase>;
@@ -90,15 +92,45 @@ export async function readExecutionAndCallers(id: string): Promise<SavedLink[]> 
   return [{ mode, workflowId: workflowData.id, record }, ...callers];
 }
 
+/** What n8n's database says of an execution apart from its data. */
+export interface ExecutionRow {
+  readonly status?: ExecutionStatus | 'deleted';
+  readonly waitTill?: Date | null;
+}
+
+/** Reads an execution without its data. The result is empty if the lookup fails. */
+export async function readRow(id: string): Promise<ExecutionRow> {
+  const row = await executionStore()
+    ?.findSingleExecution?.(id)
+    .then((stored): ExecutionRow => stored ?? { status: 'deleted' })
+    .catch(() => undefined);
+  return row ?? {};
+}
+
 /**
  * Reads an execution's status from n8n's database. Returns `deleted` if the record is gone, or undefined if the lookup
  * fails.
  */
-export async function readStatus(id: string): Promise<ExecutionStatus | 'deleted' | undefined> {
-  return await executionStore()
-    ?.findSingleExecution?.(id)
-    .then((stored) => (stored ? stored.status : 'deleted'))
-    .catch(() => undefined);
+export const readStatus = async (id: string): Promise<ExecutionRow['status']> =>
+  (await readRow(id)).status;
+
+/**
+ * Finds out what has become of a suspended execution, without loading its record.
+ *
+ * - `unchanged`: it is still in that wait, and none of its callers has ended
+ * - `running`: an execution with its ID is running, so n8n is about to save it, or has resumed it
+ * - undefined: only the record can tell
+ */
+export async function glanceAt(
+  waiting: WaitingExecution,
+): Promise<'unchanged' | 'running' | undefined> {
+  const { execution, wakeAt, callers = [] } = waiting;
+  if (wakeAt === undefined) return undefined;
+  const { status, waitTill } = await readRow(execution);
+  if (status === 'running') return status;
+  if (status !== 'waiting' || new Date(waitTill ?? NaN).getTime() !== wakeAt) return undefined;
+  const statuses = await Promise.all(callers.map(readStatus));
+  return statuses.every((one) => one === 'waiting' || one === 'running') ? 'unchanged' : undefined;
 }
 
 /**

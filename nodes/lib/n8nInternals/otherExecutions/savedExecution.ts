@@ -17,7 +17,7 @@ import {
   runningWorkflow,
   workflowSettings,
 } from '../runningExecution/execution';
-import { readStatus } from './callChain';
+import { glanceAt, readRow, readStatus } from './callChain';
 import { type Caller, callerIn, isRecordOf, MAX_CALLERS } from './executionRecord';
 
 /** The state of an execution that was suspended at a Wait node, as read from n8n's database. */
@@ -41,6 +41,8 @@ export async function readSavedExecution(
 ): Promise<SavedExecution> {
   const { getRunExecutionData } = additionalData(context);
   if (!getRunExecutionData) return { kind: 'unknown' };
+  const row = await readRow(execution);
+  if (row.status === 'waiting' && row.waitTill) return { kind: 'waiting', waitTill: row.waitTill };
   const record = await getRunExecutionData(execution);
   if (!record) return endOfDeleted(context);
   const { resultData, waitTill, executionData } = record;
@@ -59,12 +61,14 @@ export async function readSavedExecution(
 /**
  * Returns the errors, if any, that ended a suspended execution or its parent executions.
  *
- * @returns undefined if this n8n installation has no such execution
+ * @returns undefined unless the execution is known to be of this n8n installation
  */
 export async function errorsOfWaiting(
   context: ITriggerFunctions,
   waiting: WaitingExecution,
 ): Promise<unknown[] | undefined> {
+  const glance = await glanceAt(waiting);
+  if (glance) return glance === 'unchanged' ? [] : undefined;
   const { getRunExecutionData } = additionalData(context);
   let record = await getRunExecutionData?.(waiting.execution);
   if (!record || !isRecordOf(record, waiting)) return undefined;

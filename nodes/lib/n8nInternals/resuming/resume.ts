@@ -20,6 +20,7 @@ import { additionalData, undeclared } from '../access/context';
 import type { Environment } from '../access/environment';
 import { describeMissing, REMEDY, reportMissing } from '../access/report';
 import { ownUrl, servesWaitingExecutions } from '../instance/ownAddress';
+import { glanceAt } from '../otherExecutions/callChain';
 import { isRecordOf } from '../otherExecutions/executionRecord';
 import { isTimerArmed } from './resumeTimer';
 
@@ -47,6 +48,10 @@ export async function checkReadiness(
 ): Promise<Readiness> {
   const { getRunExecutionData } = additionalData(context);
   if (!getRunExecutionData) return 'ready';
+  const glance = await glanceAt(waiting);
+  if (glance === 'running') return 'foreign';
+  if (glance)
+    return isTimerArmed({ waitTill: new Date(waiting.wakeAt ?? NaN) }) ? 'not_ready' : 'ready';
   const record = await getRunExecutionData(waiting.execution);
   if (!record || !isRecordOf(record, waiting)) return 'foreign';
   const { waitTill, resultData, executionData } = record;
@@ -73,8 +78,9 @@ export function resumeUrl(
   return { url, isOwn };
 }
 
-/** How long to wait for n8n to respond to a resume request. */
-const RESPONSE_TIMEOUT_MS = 10_000;
+const CONNECT_TIMEOUT_MS = 10_000;
+/** n8n loads the execution's record before it responds, which takes many seconds for a long list. */
+const RESPONSE_TIMEOUT_MS = 120_000;
 
 const OWN_HINT =
   "n8n's main process must be able to reach its own port: check local firewall rules, and whether n8n is overloaded or at its concurrency limit.";
@@ -114,7 +120,7 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
   const [request, Agent] =
     url.protocol === 'https:' ? [httpsRequest, HttpsAgent] : [httpRequest, HttpAgent];
   return await new Promise((resolve, reject) => {
-    request(url, {
+    const sent = request(url, {
       method: 'POST',
       // Use a plain agent: n8n's global agents would send the request, including its secret, through HTTP_PROXY.
       // `agent: false` is not enough, because it instantiates the global agent's class.
@@ -123,7 +129,13 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
       // Skip TLS verification when n8n calls itself: its certificate is issued for the public host name, not for the
       // local address.
       rejectUnauthorized: !isOwn,
-    })
+      timeout: CONNECT_TIMEOUT_MS,
+    });
+    sent
+      .on('timeout', () => {
+        if (sent.socket?.connecting)
+          sent.destroy(new Error(`no connection in ${CONNECT_TIMEOUT_MS / 1000} s`));
+      })
       .on('error', reject)
       .on('response', (response) => {
         response.resume();

@@ -13,10 +13,7 @@ import { abandonGroups } from './cancelSwarm';
  * cancelled. n8n emits no event in that case, so the triggers poll n8n's database to find stopped executions.
  */
 
-/**
- * The longest poll interval lets a stopped execution be noticed within a minute, while keeping polls rare: each loads a
- * whole execution from n8n's database.
- */
+/** The longest poll interval lets a stopped execution be noticed within a minute. */
 const POLL = { share: 0.5, minMs: 2000, maxMs: 30_000 };
 
 /**
@@ -59,7 +56,7 @@ export function stoppedExecutionCheck(
     const pollMs = backoffByAge(now - openedAt, POLL);
     // If n8n's database is unavailable, assume that the execution was not stopped, and poll again.
     const wasStopped = await host.wasStopped?.(waiting).catch(() => false);
-    // Undefined means that the execution belongs to another n8n installation that shares this installation's ID.
+    // Undefined means that the execution may belong to another n8n installation that shares this installation's ID.
     // Decline to handle it, so that the other installation polls it instead.
     if (wasStopped === undefined) return { declineMs: pollMs };
     if (!wasStopped) return pollMs;

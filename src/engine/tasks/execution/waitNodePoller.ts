@@ -24,7 +24,7 @@ interface WaitingTasksOptions {
   unreadable(execution: string, error: unknown): void;
 }
 
-/** Maximum number of tasks per poll. Each check makes n8n load a whole execution from its database. */
+/** Maximum number of tasks per poll. A check can make n8n load a whole execution from its database. */
 const MAX = 100;
 /** An execution often finishes soon after it resumes, so it is checked this many ms after it is due to resume. */
 const RESUMED_MS = 3000;

@@ -38,6 +38,8 @@ async function sendAgain(): Promise<number> {
   return keptMs;
 }
 
+afterEach(() => jest.useRealTimers());
+
 test("a fan-out's results are kept beyond its deadline, in case the execution is still waiting for other fan-outs", async () => {
   expect(await sendAgain()).toBeGreaterThan(5 * DAY_MS);
 });
@@ -64,4 +66,23 @@ test('a thousand executions that n8n fails to resume produce a single warning', 
     expect(await resume(closed, signal)).toBeGreaterThan(0);
   }
   expect(failed.mock.calls).toEqual([['0', 'n8n returned 503']]);
+});
+
+test('a slow resume request is not repeated, and does not hold up other groups', async () => {
+  jest.useFakeTimers();
+  let resolve = (): void => undefined;
+  const promise = new Promise<void>((end) => (resolve = end));
+  const [request, failed] = [jest.fn(() => promise), jest.fn()];
+  const resume = executionResumer({ host: { resume: request }, failed });
+  const waiting = { execution: '17', node: 'a1' };
+  const closed = { group: 'g', waiting, closedAt: Date.now() } as ClosedGroup;
+  const deliver = () => resume(closed, new AbortController().signal);
+  const first = deliver();
+  await jest.advanceTimersByTimeAsync(5000);
+  expect([await first, await deliver()]).toEqual([250, 1000]);
+  expect(request).toHaveBeenCalledTimes(1);
+  resolve();
+  await jest.advanceTimersByTimeAsync(0);
+  await deliver();
+  expect([request.mock.calls.length, failed.mock.calls.length]).toEqual([2, 0]);
 });

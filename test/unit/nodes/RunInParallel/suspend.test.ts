@@ -2,11 +2,16 @@ import { type IExecuteFunctions, WAIT_INDEFINITELY } from 'n8n-workflow';
 
 import { requireRedis } from '../../../../nodes/AgentSwarm/credentials';
 import { forgetMissing, isMissing } from '../../../../nodes/lib/n8nInternals/access/report';
+import type { ChainLink } from '../../../../nodes/lib/n8nInternals/otherExecutions/callChain';
 import { suspendUntil } from '../../../../nodes/lib/n8nInternals/resuming/resumeTimer';
 import { staysSuspended } from '../../../../nodes/RunInParallel/suspend';
 import { UnavailableError } from '../../../../src';
+import { takeGroup } from '../../../../src/engine/groups/continuation';
+import { checkWakeUp, planWakeUp } from '../../../../src/engine/groups/suspension';
 
 jest.mock('../../../../nodes/AgentSwarm/credentials');
+jest.mock('../../../../src/engine/groups/continuation');
+jest.mock('../../../../src/engine/groups/suspension');
 
 afterEach(forgetMissing);
 
@@ -26,6 +31,7 @@ function runningNode(state: object = {}) {
     putExecutionToWait: async (waitTill: Date) => void (record.waitTill = waitTill),
     getContext: () => state,
     getNode: () => entry.node,
+    getExecutionId: () => '17',
   } as unknown as IExecuteFunctions;
   async function save({ callsHook = true, top = entry } = {}) {
     if (callsHook) await handlers.nodeExecuteAfter?.();
@@ -67,4 +73,34 @@ test.each([
   const { context, save } = runningNode({ suspension });
   expect(await staysSuspended(context)).toBe(stays);
   expect(await save()).toEqual(stays ? expect.any(Date) : undefined);
+});
+
+test.each([
+  ['while its group is open suspends again without reading its input', {}, true],
+  ['after its group has closed goes on', { isOpen: false }, false],
+  ['as a retry goes on', { execution: '16' }, false],
+  ['after its caller was stopped goes on', { status: 'canceled' }, false],
+])("an execution that n8n's timer wakes %s", async (_what, given, stays) => {
+  const { isOpen, execution, status } = {
+    isOpen: true,
+    execution: '17',
+    status: 'waiting',
+    ...given,
+  };
+  jest.mocked(requireRedis).mockResolvedValue((use) => use(undefined as never));
+  jest.mocked(checkWakeUp).mockResolvedValue(isOpen);
+  jest.mocked(planWakeUp).mockResolvedValue({ wakeInMs: 1_800_000, leftMs: 3_600_000 });
+  jest.mocked(takeGroup).mockReset().mockResolvedValue(undefined);
+  const suspension = {
+    group: 'g',
+    execution,
+    wakeAt: Date.now(),
+    deadline: Date.now() + 3_600_000,
+  };
+  const { context, save } = runningNode({ suspension });
+  const chain = [{ id: '17' }, { id: '9', status }] as ChainLink[];
+  expect(await staysSuspended(context, chain)).toBe(stays);
+  const wakeAt = ((await save()) as Date | undefined)?.getTime();
+  const stored = jest.mocked(takeGroup).mock.calls.map(([, , waiting]) => waiting);
+  expect(stored).toMatchObject(stays ? [{ execution: '17', wakeAt, callers: ['9'] }] : []);
 });
