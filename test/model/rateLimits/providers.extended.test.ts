@@ -97,6 +97,72 @@ test.each([
   },
 );
 
+describe('with a reported limit on requests', () => {
+  /** @param others the share of the limit that another application uses */
+  async function sendRequests(
+    countsAs: 'openai' | 'sliding',
+    limit: number,
+    takesMs: number,
+    others = 0,
+  ) {
+    const provider = new Limits(() => time.now, { countsAs }, { requestsPerMinute: limit });
+    const { name, processes } = await newRateLimit({});
+    const useElsewhere = (after: After, chance: () => number) => {
+      const call = { input: 10, output: 10 };
+      provider.arrive(call);
+      provider.end(call);
+      after((2 * chance() * MINUTE_MS) / (others * limit), () => useElsewhere(after, chance));
+    };
+    const seen = await runTraffic(time, provider, processes, name, {
+      ...{ callers: 90, wayMs: 200, saysLimits: true, forMs: MINUTES * MINUTE_MS },
+      length: (chance) => ({
+        input: 10,
+        output: 10,
+        takesMs: takesMs * (0.2 + 3.2 * chance() ** 3),
+      }),
+      ask: (id) => ({ id }),
+      meanwhile: (after, chance) => {
+        if (others > 0) useElsewhere(after, chance);
+      },
+    });
+    const accepted = seen.filter(({ rejected }) => !rejected).length;
+    return { minutes: accepted / limit, refused: 1 - accepted / seen.length };
+  }
+
+  test.each([
+    [60, 5000],
+    [500, 5000],
+    [500, 200],
+  ])(
+    'a token bucket of %d is used down to a small reserve by requests of %d ms',
+    async (limit, takesMs) => {
+      const { minutes, refused } = await sendRequests('openai', limit, takesMs);
+      // The bucket starts with the allowance of one minute.
+      expect(minutes).toBeGreaterThan(MINUTES + 0.9);
+      expect(refused).toBe(0);
+    },
+  );
+
+  test.each([
+    [60, 5000],
+    [500, 5000],
+    [500, 200],
+  ])('a sliding window of %d is used almost fully by requests of %d ms', async (limit, takesMs) => {
+    const { minutes, refused } = await sendRequests('sliding', limit, takesMs);
+    expect(minutes).toBeGreaterThan(0.95 * MINUTES);
+    expect(refused).toBe(0);
+  });
+
+  test.each([60, 500])(
+    'few requests are refused if another application uses 30 percent of a token bucket of %d',
+    async (limit) => {
+      const { minutes, refused } = await sendRequests('openai', limit, 5000, 0.3);
+      expect(minutes).toBeGreaterThan(0.7 * MINUTES);
+      expect(refused).toBeLessThan(0.005);
+    },
+  );
+});
+
 describe('with a provider that does not report its limits', () => {
   const slidingProvider = (limits: LimitOptions) =>
     new Limits(() => time.now, { countsAs: 'sliding' }, limits);

@@ -109,7 +109,9 @@ local function obstacles(n, before, tenant)
       if missing > 0 then
         found[#found + 1] = {name = constraint, ms = until_refilled(mirrored, missing), is_own = price_of_own > free}
       end
-    else
+    end
+    -- The copy of a provider's counter refills continuously, which a sliding window does not.
+    if not mirrored or provider.limits[mirrored].slides then
       check(constraint, limit, used_by('', metrics, span), own, sum_of(before, metrics), wait_of(''))
     end
     if span == 'm' and tenant ~= '' then

@@ -24,12 +24,17 @@
 -- - `shift`: the sum of all corrections
 -- - `newest`: the start time of the newest request that corrected the copy
 -- - `ends`: when the provider's window resets
+-- - `slides`: for requests, whether the reset times are those of a sliding window (true) or of a token bucket (false)
+-- - `released`: for requests, by how many the reserve has shrunk
 --
 -- Strict rate limits do not use the copies. See docs/development/design.md#rate-limits.
 
 -- The fraction of a provider's limit that is left unused as a safety margin: 20 % for a token bucket, 1 % for a fixed
--- window. The larger margin costs no throughput, because a bucket keeps refilling at the same rate.
+-- window. The larger margin costs no throughput in the long run, because a bucket keeps refilling at the same rate.
 local BUCKET_RESERVE, MINUTE_RESERVE = 0.2, 0.01
+-- It does delay the end of a job by 12 s. Requests, unlike tokens, are counted exactly, so each response that confirms the
+-- copy releases `RELEASE` requests from their reserve, down to `MIN_RESERVE`. A rejection restores it for `WARY_MS`.
+local MIN_RESERVE, RELEASE, WARY_MS = 0.02, 0.5, 600000
 -- For providers with fixed rate limit windows: a window is assumed to reset `GUARD_MS` later than reported. The new
 -- window's capacity is released gradually over `SPREAD_MS`, so that response headers can reveal a changed limit before
 -- all of the capacity is spent.
@@ -102,6 +107,11 @@ local function each_second(copy, limit, missing)
   local first = copy.sent[math.min(nth, #copy.sent)] or now_ms
   return (max_count - #copy.sent) * step + copy.rest, first + span * math.ceil(nth / max_count) - now_ms, step
 end
+local function is_wary() return now_ms - state('refused_at') < WARY_MS end
+local function reserve_of(name)
+  local released = not is_wary() and provider.limits[name].released or 0
+  return math.max(MIN_RESERVE * full_level(name), BUCKET_RESERVE * full_level(name) - released)
+end
 -- Returns how much of a provider-reported limit a request may use right now.
 local function available(name, n)
   local copy, limit = provider.limits[name], mirrored_limit(name)
@@ -117,7 +127,7 @@ local function available(name, n)
     local produced, to_come = pending_responses(limit, n.c < n.o)
     free = free - produced - to_come
   end
-  if provider.refill == 'continuous' then return free - BUCKET_RESERVE * full_level(name) end
+  if provider.refill == 'continuous' then return free - reserve_of(name) end
   local begun_ms = SPANS.m.ms - (copy.ends - now_ms)
   return free - limit * (MINUTE_RESERVE + math.max(0, 0.9 - begun_ms / SPREAD_MS))
 end
@@ -158,6 +168,21 @@ local function settle(record, used)
   end
 end
 
+-- Learns from a response how the limit on requests refills. A bucket is full again as soon as the missing requests have
+-- been refilled, whereas a sliding window takes a minute. Near the limit, the two look the same.
+local function learn_refill(copy, reported)
+  local limit, remaining = reported.limit, reported.remaining
+  local slides = remaining + reported.resetMs * limit / SPANS.m.ms > 1.1 * limit
+  if slides or remaining > limit / 2 then copy.slides = slides end
+end
+-- Shrinks the reserve after a response that has found the copy `wrong` by little, and otherwise grows it by that error.
+-- The tolerance allows for rounding and for requests that overtake each other. A window needs no confirmation, because
+-- `reserve.lua` counts our own requests in it.
+local function release_reserve(copy, wrong)
+  local surprise = copy.slides and 0 or math.max(0, math.abs(wrong) - 1 - copy.limit / 200)
+  local released = math.min((copy.released or 0) + RELEASE, BUCKET_RESERVE * copy.limit) - surprise
+  copy.released = copy.slides ~= nil and not is_wary() and math.max(0, released) or nil
+end
 -- Corrects our copies of the provider's counters from a response's rate limit headers (`reported_limits`, see
 -- src/base/domain/reportedLimits.ts). The headers describe the moment when the provider received the request.
 local function correct(record, reported_limits, was_refused)
@@ -187,6 +212,7 @@ local function correct(record, reported_limits, was_refused)
       elseif record.m and record.m[name] and is_same_minute(record, name) then
         if ends > now_ms and ends < copy.ends then copy.ends = ends end
         local wrong = reported_limit.remaining - record.m[name] - copy.shift - (was_refused and price(name, record) or 0)
+        if name == 'requests' then release_reserve(copy, wrong) end
         -- The provider reports more capacity than we expected. Earlier requests may simply not have reached it yet, so
         -- add only a fraction of the surplus. Ignore the surplus if our configured limit is lower than the provider's
         -- limit. Also ignore it for fixed windows, where adding it would gain nothing.
@@ -196,6 +222,9 @@ local function correct(record, reported_limits, was_refused)
         end
         copy.level, copy.shift, copy.newest = copy.level + wrong, copy.shift + wrong, record.at
       end
+    end
+    if name == 'requests' and provider.refill == 'continuous' and reported_limit.resetMs then
+      learn_refill(provider.limits[name], reported_limit)
     end
   end
 end
