@@ -109,7 +109,12 @@ export {
 export { withCounts } from './base/domain/taskBody';
 export { titleOf } from './base/domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './base/domain/usage';
-export { isServerUnavailable, isServiceError, PAUSED_BY_A_PERSON } from './base/failures/classify';
+export {
+  isServerUnavailable,
+  isServiceError,
+  PAUSED_BY_A_PERSON,
+  wasRefused,
+} from './base/failures/classify';
 export type { Answer, Rule } from './base/failures/rule';
 export { findRule, UNHANDLED_FAILURES } from './base/failures/rules';
 export { SERVER_REPLY } from './base/failures/serverRules';

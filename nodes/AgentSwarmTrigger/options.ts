@@ -283,6 +283,11 @@ const retryFields = {
     'Number of failed attempts, including the first, after which a task is dead-lettered',
     { min: 1, max: 1000, default: DEFAULTS.retry.attempts },
   ),
+  quickRetries: field.flag(
+    'Quick Retries',
+    'Whether a task that finds a service unavailable is first retried twice within seconds, without using an attempt, and tests for the end of an outage. Applies only if no write can run twice, and not if Max Attempts is 1.',
+    defaultsOf('quickRetries'),
+  ),
   initialBackoffSeconds: field.number(
     'Initial Backoff (Seconds)',
     'Maximum delay before the second attempt. Delays use full jitter, so that tasks that failed together are not retried together.',
@@ -384,6 +389,7 @@ const retryFields = {
 const retries = field.group('Retries', {
   ...retryFields,
   nonRetryableStatuses: shownIf({ ifRunFails: ['retry'] }, retryFields.nonRetryableStatuses),
+  quickRetries: shownIf({ ifRunFails: ['retry'] }, retryFields.quickRetries),
   atDailyQuota: shownIf({ ifRunFails: ['retry'] }, retryFields.atDailyQuota),
   atToolRateLimit: shownIf({ ifRunFails: ['retry'] }, retryFields.atToolRateLimit),
 });

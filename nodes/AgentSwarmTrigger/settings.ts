@@ -85,6 +85,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     retry: {
       ifRunFails: take('ifRunFails'),
       attempts: take('maxAttempts'),
+      retriesQuickly: take('quickRetries') ?? defaultOf(context.getNode(), 'quickRetries'),
       baseMs: take('initialBackoffSeconds', 1000),
       factor: take('backoffMultiplier'),
       capMs: take('maxBackoffMinutes', MINUTE_MS),

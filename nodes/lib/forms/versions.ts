@@ -180,6 +180,7 @@ export const NEW_DEFAULTS = {
   includeFiles: { earlier: false, now: true },
   itemShape: { earlier: 'task', now: 'item' },
   parallelOutput: { earlier: 'reports', now: 'auto' },
+  quickRetries: { earlier: false, now: true },
   returnFiles: { earlier: false, now: true },
   /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
   retryFrom: { earlier: 'failed_node', now: 'last_write' },

@@ -4,6 +4,7 @@ import {
   fieldsIn,
   isServerUnavailable,
   isServiceError,
+  wasRefused,
   messageOf,
   type Step,
   type StepFailure,
@@ -117,6 +118,7 @@ export function failureOf(
     message: read.message,
     status: read.httpStatus,
     isOfService: isServiceError(read) || undefined,
+    wasRefused: wasRefused(read) || undefined,
     onlyQuotes: onlyQuotes || undefined,
     stops: kindOf(node) === 'stopAndError' || undefined,
   };

@@ -33,6 +33,8 @@ export const retrySchema = z.object({
   nonRetryableStatuses: z.array(integer(400, 599)).default([...NON_RETRYABLE_STATUSES]),
   /** Whether an error with a `remedy` is dead-lettered without a retry. */
   skipsFutile: z.boolean().optional(),
+  /** Whether a task that can continue without repeating a write gets quick retries. See `settlement/quickRetries.ts`. */
+  retriesQuickly: z.boolean().optional(),
   /** Whether a service's daily quota holds the queue. By default, each task is snoozed. */
   atDailyQuota: z.enum(['snooze', 'hold']).optional(),
   /** The number of snoozes (retries that do not use an attempt) after which a task is dead-lettered. */

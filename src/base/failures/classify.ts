@@ -68,6 +68,20 @@ export const isServiceError = (error: RunError): boolean =>
   isServerUnavailable(error) ||
   ['rate_limited', 'overloaded', 'transient'].includes(conditionOf(error));
 
+/** A gateway answers 502 or 504 while the server behind it may still be working. */
+const REFUSING_STATUSES = [409, 423, 500, 503];
+const NOT_CONNECTED =
+  /\b(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH)\b|refused the connection|connection refused/i;
+const CUT_OFF = /timed? ?out|reset|hang up|node execution failed/i;
+
+/** Whether a failed request is known to be over, so that its write cannot still be committing. */
+export function wasRefused(error: RunError): boolean {
+  const text = `${error.code ?? ''} ${error.message}`;
+  if (CUT_OFF.test(text)) return false;
+  if (error.httpStatus) return REFUSING_STATUSES.includes(error.httpStatus);
+  return conditionOf(error) === 'transient' || NOT_CONNECTED.test(text);
+}
+
 /**
  * What kept an attempt from finishing, if that was neither the task's data nor the workflow. The names are stored in the
  * task's history.

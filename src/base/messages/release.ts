@@ -1,7 +1,7 @@
 import { HEADER } from '../domain/names';
 import type { Task } from '../domain/task';
 
-export type ReleaseCause = 'request' | 'outage_ended';
+export type ReleaseCause = 'request' | 'outage_ended' | 'retrial';
 
 /** Describes an early retry: a copy of a retry message that is published before the delayed original is due. */
 export interface Release {

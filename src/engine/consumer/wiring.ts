@@ -47,7 +47,7 @@ import {
   type SettlementPartOptions,
 } from './settlement/createSettlement';
 import type { SettlementPublisher } from './settlement/settlementPublisher';
-import { redisErrorReporter, type TriggerJobs } from './setup/jobTable';
+import { type JobName, redisErrorReporter, type TriggerJobs } from './setup/jobTable';
 
 export interface ConsumerStart {
   readonly settings: ConsumerSettings;
@@ -124,6 +124,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     ...stores,
     queue: options.settings.topology.queue,
     isOutage: () => pacing.outageGate.isOutage,
+    offerRetrial: (task, retry) => pacing.outageGate.retrials.offer(task, retry),
     postponed: admission.postponed,
     reachedQuota: (leased, error) => admission.holdGate.reachedQuota(leased, error),
     sendCallbacks: () => jobs.request('callbacks'),
@@ -139,6 +140,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     isUnwinding: () => deliveries.inFlight.size > running.count,
   });
   const conversations = startConversations(options, parts, deliveries);
+  startRetrials(options, pacing, deliveries);
   startJobs(options, parts, path.settled, () => ({
     running: running.count,
     all: deliveries.inFlight.size,
@@ -205,7 +207,7 @@ interface Pacing {
 
 function createPacing(options: ConsumerContextOptions, { rateLimits }: Stores): Pacing {
   const { settings, redis, queueId, workflow, emit, jobs } = options;
-  const requestJob = () => jobs.request('outage');
+  const requestJob = (name: JobName) => jobs.request(name);
   const outageGate = new OutageGate({ settings, redis, queueId, emit, requestJob });
   const controls = new ControlWatcher({ redis, queueId, emit, onTrial: () => outageGate.hurry() });
   const autoPrefetch = new AutoPrefetch({
@@ -322,6 +324,21 @@ function startConversations(
     new ConversationScheduler({ conversation, redis, queue, queueId, emit, mailboxes, publish }),
   );
   return collector;
+}
+
+function startRetrials(
+  { settings, jobs }: ConsumerContextOptions,
+  { outageGate, controls }: Pacing,
+  deliveries: Deliveries,
+): void {
+  if (!settings.retry.retriesQuickly) return;
+  const nothing = (): void => undefined;
+  const job = outageGate.retrials.job(async (copy, signal) =>
+    controls.isPaused
+      ? undefined
+      : await deliveries.process(copy, { ack: nothing, restart: nothing, signal }),
+  );
+  jobs.add('retrials', job);
 }
 
 /** @param countInFlight returns how many deliveries are in flight, and how many of them are running */

@@ -8,6 +8,7 @@ import { continuingEvents, ContinuingSimulation } from './continuations';
 import { ENDS, events, eventsWithoutDataLoss } from './events';
 import { FileSimulation } from './files';
 import { UNAVAILABLE } from '../shared/operator';
+import { retrialEvents, RetrialSimulation } from './retrials';
 import { SETTINGS, type SimulatedRun, Simulation, WAIT_LIMIT_MS } from './simulation';
 import { LATE_SUCCESSES, stopEvents, StopSimulation } from './stops';
 import { useScenarios } from './scenarios';
@@ -64,6 +65,28 @@ test.each([
     );
   },
 );
+
+test(`each task of an outage with retrials ends exactly once under random events and faults (seed ${SEED})`, async () => {
+  let retrials = 0;
+  const limits = {
+    maxCommands: Number(MODEL_LENGTH),
+    size: 'max',
+    replayPath: MODEL_REPLAY,
+  } as const;
+  await fc.assert(
+    fc.asyncProperty(fc.commands([retrialEvents], limits), async (commands) => {
+      const simulation = new RetrialSimulation(realRedis());
+      const play = async () => {
+        await simulation.beginOutage(0);
+        await fc.asyncModelRun(() => ({ model: simulation, real: simulation }), commands);
+        retrials += simulation.retrials;
+      };
+      await expectEachTaskToEnd(play, [UNAVAILABLE, { kind: 'succeeded' }], simulation);
+    }),
+    { numRuns: Math.ceil(RUNS / 4), ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }) },
+  );
+  expect(retrials).toBeGreaterThan(0);
+});
 
 test('the attempt after a service error keeps the finished passes, and reuses the response of the failed pass', async () => {
   const simulation = new ContinuingSimulation(realRedis());

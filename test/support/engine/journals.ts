@@ -65,6 +65,15 @@ export async function write(journal: Journal, node: string, result = 'sent'): Pr
   await journal.save('claim');
 }
 
+/** Records a mail, unless an earlier attempt has sent it, and a write to a store that fails. */
+export async function failAtStore(journal: Journal, wasRefused = true): Promise<void> {
+  for (const step of journal.steps.below(ROOT)) if (step.node === 'Store') journal.steps.drop(step);
+  if (journal.steps.size === 0) addStep(journal, 'Mail', 'write');
+  const failure = { message: 'no', ...(wasRefused && { wasRefused }) };
+  addStep(journal, 'Store', 'write', { state: 'failed', failure });
+  await journal.save('close');
+}
+
 /** Records a read, a write, an LLM step, and a read that fails after two items. */
 export async function failAfterSteps(journal: Journal, text = ''): Promise<void> {
   addStep(journal, 'Find Customer', 'read');

@@ -57,8 +57,9 @@ function pathOf(name: string, typeVersion: number): string[] {
 export function triggerParameters(fields: object, typeVersion = NEWEST_VERSION): INodeParameters {
   const parameters: Values = {};
   for (const [name, value] of flatten(fields)) {
-    // The versions without this option always output whole tasks.
-    if (name === 'itemShape' && !behaviourOf({ typeVersion }).hasGroupedForm) continue;
+    // The versions without these options always output whole tasks, and have no quick retries.
+    const isOfGroupedForm = name === 'itemShape' || name === 'quickRetries';
+    if (isOfGroupedForm && !behaviourOf({ typeVersion }).hasGroupedForm) continue;
     const path = pathOf(name, typeVersion);
     path.reduce((at, step) => (at[step] ??= {}) as Values, parameters)[name] = value;
   }
@@ -72,9 +73,12 @@ export function asReports<P extends object>(parameters: P, typeVersion = NEWEST_
   return { ...parameters, options: { parallelOutput: 'reports', ...options } };
 }
 
-/** Shortens the initial retry backoff to one second, unless `fields` sets it. */
+/**
+ * Shortens the initial retry backoff to one second, and makes each failure use an attempt, unless `fields` says otherwise.
+ */
 export const retrySoon = (fields: Values): Values => ({
   initialBackoffSeconds: 1,
+  quickRetries: false,
   ...Object.fromEntries(flatten(fields)),
 });
 

@@ -1,3 +1,4 @@
+import { backoffByAge } from '../../../base/core/backoff';
 import { setNewest } from '../../../base/core/maps';
 import type { HealthSignal } from '../../../base/failures/classify';
 
@@ -7,6 +8,8 @@ const MIN_FAILURES = 10;
 const MIN_TASKS = 3;
 /** How many executions and tasks are remembered. It exceeds the largest prefetch. */
 const MAX_KNOWN = 5000;
+/** The pause between retrials, by the age of the outage. The time lost after an outage is thus 5 % of its length. */
+const RETRIAL_PAUSE = { share: 0.05, minMs: 1000, maxMs: 60_000 };
 
 /** A failure that is evidence of an outage. */
 interface Evidence {
@@ -19,9 +22,12 @@ interface Outage {
   isDoubtful: boolean;
   /** The backoff step. It is 1 when the circuit opens, and grows with each failed trial execution. */
   tries: number;
-  /** When the next trial execution may start, in ms. Infinity while a trial is running. */
+  readonly since: number;
+  /** When the next trial may start with any task, and when with a task that is cheap to retry. */
   nextAt: number;
-  execution?: number;
+  retrialAt: number;
+  /** The trial execution that is running. A retrial leaves the backoff of the other trials unchanged. */
+  trial?: { readonly execution: number; readonly isRetrial: boolean } | undefined;
   /** Whether to skip the backoff after the trial execution that is currently running. */
   isHurried?: boolean;
 }
@@ -29,7 +35,7 @@ interface Outage {
 /**
  * A circuit breaker (M. Nygard, Release It!), without I/O. The circuit opens when consecutive executions of a queue
  * fail because a server is unavailable. While it is open, one trial execution runs at a time, with exponential backoff.
- * The first successful trial closes the circuit.
+ * The first successful trial closes the circuit. Between those trials, a task that is cheap to retry may run as a retrial.
  *
  * "Consecutive" refers to start order. Completion order would mislead: if 100 tasks start together and 30 fail
  * immediately, all 30 failures arrive before the first success.
@@ -59,8 +65,9 @@ export class CircuitBreaker {
   }
 
   /** Returns how long the next execution must wait, or Infinity while a trial execution is running. */
-  waitMs(now: number): number {
-    return Math.max(0, (this.current?.nextAt ?? 0) - now);
+  waitMs(now: number, isRetrial = false): number {
+    const { nextAt = 0, retrialAt = 0, trial } = this.current ?? {};
+    return trial ? Infinity : Math.max(0, (isRetrial ? retrialAt : nextAt) - now);
   }
 
   /**
@@ -72,7 +79,7 @@ export class CircuitBreaker {
     outage.tries = 0;
     // If a trial execution is already running, it may have started before the outage was fixed. Should it fail, start
     // the next trial without a backoff.
-    if (outage.nextAt === Infinity) outage.isHurried = true;
+    if (outage.trial) outage.isHurried = true;
     else outage.nextAt = now;
   }
 
@@ -87,9 +94,9 @@ export class CircuitBreaker {
   }
 
   /** Records the start of an execution and returns its sequence number. Call only when `waitMs` returns 0. */
-  begin(): number {
+  begin(isRetrial = false): number {
     this.started += 1;
-    if (this.current) Object.assign(this.current, { nextAt: Infinity, execution: this.started });
+    if (this.current) this.current.trial = { execution: this.started, isRetrial };
     return this.started;
   }
 
@@ -123,6 +130,8 @@ export class CircuitBreaker {
       if (streak.length < MIN_FAILURES || tasks < MIN_TASKS) return;
       this.current = {
         tries: 1,
+        since: now,
+        retrialAt: now + RETRIAL_PAUSE.minMs,
         nextAt: now + this.backoffMs(1),
         isDoubtful: tasks < MIN_FAILURES,
       };
@@ -142,17 +151,20 @@ export class CircuitBreaker {
     now: number,
   ): void {
     // Other executions than the trial started before the outage, so their success outweighs only a few tasks.
-    const isTrial = execution === outage.execution;
+    const { trial, isHurried } = outage;
+    const isTrial = execution === trial?.execution;
     if (health === 'available' && (isTrial || outage.isDoubtful)) {
       this.current = undefined;
       this.forgetUpTo(this.started);
       return;
     }
     if (!isTrial) return;
-    if (health === 'unavailable') outage.tries += 1;
-    const backsOff = health && !outage.isHurried;
-    outage.nextAt = backsOff ? now + this.backoffMs(Math.max(1, outage.tries)) : now;
+    outage.trial = undefined;
     outage.isHurried = false;
+    outage.retrialAt = now + backoffByAge(now - outage.since, RETRIAL_PAUSE);
+    if (trial.isRetrial && !isHurried) return;
+    if (health === 'unavailable' && !trial.isRetrial) outage.tries += 1;
+    outage.nextAt = health && !isHurried ? now + this.backoffMs(Math.max(1, outage.tries)) : now;
   }
 
   private forgetUpTo(execution: number): void {

@@ -180,7 +180,7 @@ export class Driver implements Backlog {
     // The lease request checks for cancellations too, but only after the wait for the permits.
     if (cancelCheck.isNeeded && arrival.demands.length > 0)
       this.dropCanceled([ticket]).catch(() => undefined);
-    const decision = await this.decide(ticket, 'arrived');
+    const decision = ticket.isLocal ? decisionOnCopy(ticket) : await this.decide(ticket, 'arrived');
     if (decision.kind === 'requeue' || decision.kind === 'spill') return decision;
     if (decision.kind === 'drop') {
       const request = () => taskLeases.acquireLease(task, arrival.rank, decision.isBehind);
@@ -212,7 +212,7 @@ export class Driver implements Backlog {
 
   /** The gate at which a leased task waits for a concurrency slot. Prefetch is no limit while the trigger reads ahead. */
   takeSlot(ticket: Ticket): GateVerdict<Requeue> | Promise<GateVerdict<Requeue>> {
-    if (ticket.hasSlot) return PASS;
+    if (ticket.hasSlot || ticket.isLocal) return PASS;
     return this.decide(ticket, 'wants_slot').then((one) => (one.kind === 'requeue' ? one : PASS));
   }
 
@@ -329,6 +329,15 @@ export class Driver implements Backlog {
     if (!overflowQueues || overflowQueues === this.overflowQueues)
       this.step({ kind: 'overflow_lent', backlogKey, overflowQueue });
   }
+}
+
+/**
+ * A local copy waits for nothing. It asks for its lease directly, as a canceled delivery does, because in an outage the
+ * waiting deliveries hold all slots. They may hold the permits too, so a task that needs one is left to its message.
+ */
+function decisionOnCopy({ arrival }: Ticket): Decision {
+  const needsPermit = arrival.demands.some((demand) => !demand.isLifted?.());
+  return needsPermit ? REQUEUE : { kind: 'drop', isBehind: false };
 }
 
 function leaseReplyOf(found: AcquireLeaseResult): LeaseReply {

@@ -19,6 +19,7 @@ import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue } from './exits';
 import type { GateVerdict } from './gate';
 import { holdUntil, RENEWAL } from './holdTimes';
+import { Retrials } from './retrials';
 import type { Permit, Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../../base/failures/classify';
 
@@ -34,13 +35,16 @@ export interface OutageGateOptions {
   /** The retry backoff in these settings also caps the backoff between trial executions. */
   readonly settings: ConsumerSettings;
   readonly emit: EmitEvent;
-  /** Runs `job` now. */
-  requestJob(): void;
+  /** Runs `job`, or that of `retrials`, now. */
+  requestJob(name: 'outage' | 'retrials'): void;
 }
 
 /** Applies the circuit breaker to deliveries: during an outage, only one trial task at a time is admitted. */
 export class OutageGate {
+  readonly retrials: Retrials;
   private readonly breaker: CircuitBreaker;
+  /** The number of tasks that have passed, and are not settled yet. */
+  private passed = 0;
   private outage: KnownOutage | undefined;
   /** The outage that this trigger has written to Redis, and has yet to delete. */
   private written: KnownOutage | undefined;
@@ -58,6 +62,12 @@ export class OutageGate {
         BACKOFF.baseMs,
       ),
     );
+    this.retrials = new Retrials({
+      ...options,
+      queue: options.settings.topology.queue,
+      waitMs: () => this.retrialWaitMs(),
+      requestJob: () => options.requestJob('retrials'),
+    });
   }
 
   get isOutage(): boolean {
@@ -88,13 +98,23 @@ export class OutageGate {
       await this.recall(task.key, name);
     for (;;) {
       const now = performance.now();
+      const isRetrial = this.retrials.includes(task) && this.retrialWaitMs() === 0;
+      if (isRetrial) return { kind: 'pass', permit: this.begin(name, true) };
+      // A local copy has no concurrency slot, so it must not run as anything else.
+      if (ticket.isLocal) return RENEWAL;
       const waitMs = this.breaker.waitMs(now);
-      if (waitMs === 0) return { kind: 'pass', permit: this.begin(name) };
+      if (waitMs === 0) return { kind: 'pass', permit: this.begin(name, false) };
       if (now > holdUntil('outage', task, this.options.settings)) return RENEWAL;
       ticket.waitsFor = 'outage';
       await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
       if (signal.aborted) throw new ClosedError('closed');
     }
+  }
+
+  /** A retrial runs alone. Otherwise another execution could end the outage, and all slots would be used beside it. */
+  private retrialWaitMs(): number | undefined {
+    if (!this.breaker.isOpen) return undefined;
+    return this.passed > 0 ? Infinity : this.breaker.waitMs(performance.now(), true);
   }
 
   /** Tells the breaker about failures that it has not seen, because they were before a restart or in another process. */
@@ -103,8 +123,9 @@ export class OutageGate {
     if (await failsAlone(redis, { queueId, key }).catch(() => false)) this.breaker.disregard(name);
   }
 
-  private begin(name: string): Permit {
-    const execution = this.breaker.begin();
+  private begin(name: string, isRetrial: boolean): Permit {
+    const execution = this.breaker.begin(isRetrial);
+    this.passed += 1;
     let hasRun = false;
     return {
       ran: (result) => {
@@ -112,6 +133,7 @@ export class OutageGate {
         this.end(execution, name, result);
       },
       end: () => {
+        this.passed -= 1;
         if (!hasRun) this.end(execution, name, undefined);
       },
     };
@@ -134,7 +156,7 @@ export class OutageGate {
       this.outage = { since: new Date().toISOString(), error, ...(credential && { credential }) };
       emit('outage_began', this.outage);
     }
-    this.options.requestJob();
+    this.options.requestJob('outage');
   }
 
   private async sweep(): Promise<void> {

@@ -5,6 +5,7 @@ import type { RunResult } from '../../../base/domain/outcome';
 import type { AcquireLeaseResult, Task } from '../../../base/domain/task';
 import { backlogKeyIn, isUrgent, keyBacklogOf } from '../../../base/messages/backlogKey';
 import { conversationHeaderOf } from '../../../base/messages/conversation';
+import { isLocalCopy } from '../../../base/messages/localCopy';
 import type { Requeue, Spill } from './exits';
 import { type Demand, Entry } from './scheduler/entry';
 
@@ -91,6 +92,11 @@ export class Ticket extends Entry {
       waitedIn: source?.backlogKey ?? backlogKeyIn(delivery),
       fromOverflowQueue: source?.overflowQueue,
     });
+  }
+
+  /** Whether the delivery exists only in this process: see `localCopy.ts`. */
+  get isLocal(): boolean {
+    return isLocalCopy(this.task.delivery);
   }
 
   nextDecision(): Promise<Decision> {

@@ -113,6 +113,7 @@ async function republish(
   ack: Ack,
   { settlement, setAside }: DeliveryContext,
 ): Promise<SettleResult | undefined> {
+  if (ticket.isLocal) return undefined;
   const task = withBacklogKey(ticket.task, ticket.backlogKey);
   const publish = (placed: Task) =>
     exit.kind === 'spill'

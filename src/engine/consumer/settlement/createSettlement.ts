@@ -14,7 +14,7 @@ import {
   type ConsumerSettings,
   declaredDelayMs,
 } from '../../../base/domain/settings';
-import type { Task, WorkflowName } from '../../../base/domain/task';
+import type { RetryMessage, Task, WorkflowName } from '../../../base/domain/task';
 import type { QuotaVerdict } from '../../../base/domain/waits';
 import type { GroupProgress } from '../../groups/progress';
 import { releaseOf } from '../../../base/messages/release';
@@ -31,7 +31,9 @@ import { callbackFollowersJob, deriveSuccessorKey } from '../../tasks/outcomes/c
 import { releasedRetriesJob } from '../../tasks/lifecycle/retryCopies';
 import { TaskStateStore } from '../../tasks/lifecycle/taskState';
 import { WaitNodePoller } from '../../tasks/execution/waitNodePoller';
-import { decideNextState, reconsider, waitsForQuota } from './retryPolicy';
+import { readContinuation } from '../../tasks/steps/continuation';
+import { hasten, mayHasten } from './quickRetries';
+import { decideNextState, reconsider, type RetryContext, waitsForQuota } from './retryPolicy';
 import { type LeasedTask, Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
 import type { IdWriter } from '../../tasks/lifecycle/idWriter';
@@ -66,6 +68,7 @@ export interface SettlementPartOptions {
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
+  readonly offerRetrial: (task: Task, retry: RetryMessage) => void;
   /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
   readonly postponed: (task: Task, outcome: RetryLater) => Promise<TaskOutcome>;
   /** Tells admission that a daily quota has failed a task, so that it holds the other tasks too. */
@@ -110,6 +113,15 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
   });
   const waitLimitMs = roundDelay(settings.waitLimitMs);
   const waitNodePoller = createWaitNodePoller(options, waitLimitMs);
+  const retryContextOf = ({ task, attemptInfo }: LeasedTask): RetryContext => ({
+    task,
+    attemptInfo,
+    policy: settings.retry,
+    isOutage: options.isOutage(),
+    isEarly: releaseOf(task)?.cause === 'outage_ended',
+    now: currentTime(),
+    random: Math.random(),
+  });
   const settlement = new Settlement({
     redis,
     queue,
@@ -137,28 +149,19 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
       if (!error || !waitsForQuota(error, settings.retry)) return undefined;
       return await options.reachedQuota(leased, error);
     },
-    decideNextState(result, { task, attemptInfo }, quota) {
+    decideNextState(result, leased, quota) {
       const { node = workflow.name, remedy } = errorOf(result) ?? {};
       if (remedy) emit('futile_error', { node, remedy });
-      return decideNextState(result, {
-        task,
-        attemptInfo,
-        policy: settings.retry,
-        quota,
-        isOutage: options.isOutage(),
-        isEarly: releaseOf(task)?.cause === 'outage_ended',
-        now: currentTime(),
-        random: Math.random(),
-      });
+      return decideNextState(result, { ...retryContextOf(leased), quota });
     },
-    reconsider: (next, start, { task, attemptInfo }) =>
-      reconsider(next, start, {
-        task,
-        attemptInfo,
-        policy: settings.retry,
-        now: currentTime(),
-        random: Math.random(),
-      }),
+    reconsider: (next, start, leased) => reconsider(next, start, retryContextOf(leased)),
+    async hasten(next, leased) {
+      const given = retryContextOf(leased);
+      if (!mayHasten(next, given)) return next;
+      const found = await waitForRedis(() => readContinuation(redis, queueId, leased.lease));
+      return hasten(next, found, given);
+    },
+    offerRetrial: options.offerRetrial,
     hasDeadLetter: (id, orRemoved) =>
       retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',

@@ -91,7 +91,7 @@ export function attemptEntry(
   delayMs: number,
   counts: boolean,
   now = currentTime(),
-  details?: Pick<HistoryEntry, 'obstacle' | 'asked' | 'reason'>,
+  details?: Pick<HistoryEntry, 'obstacle' | 'asked' | 'quick' | 'reason'>,
 ): string {
   const at = new Date(now).toISOString();
   const login = credential === undefined ? 'parameter' : 'credential';

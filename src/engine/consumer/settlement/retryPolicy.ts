@@ -16,12 +16,12 @@ import {
   PAUSED_BY_A_PERSON,
 } from '../../../base/failures/classify';
 import {
-  type EarlierAttempt,
   mayBeOutdated,
   START_OVER,
   type StartingPoint,
 } from '../../../base/failures/startingPoint';
 import { shorten } from '../../../base/core/text';
+import type { HistoryEntry } from '../../tasks/records/historyEntries';
 
 /**
  * A task's next state. `by` is set if a node decided the state, for example `complete` for Task: Complete. It is absent
@@ -30,7 +30,7 @@ import { shorten } from '../../../base/core/text';
 export type NextState = Decision & { readonly by?: TaskOutcomeKind; readonly cue?: Cue };
 
 /** What the history tells the next attempt about a run, apart from its error. */
-export type Cue = Pick<EarlierAttempt, 'obstacle' | 'asked'>;
+export type Cue = Pick<HistoryEntry, 'obstacle' | 'asked' | 'quick'>;
 
 type Decision =
   | { readonly kind: 'done' }
@@ -49,6 +49,8 @@ type Decision =
        * postpones the task, because that delay could use up the total time allowed for snoozes.
        */
       readonly snoozesAnew?: boolean;
+      /** Whether the retry may run early, to test for the end of the outage. */
+      readonly allowsRetrial?: boolean | undefined;
       readonly error: RunError;
     }
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };

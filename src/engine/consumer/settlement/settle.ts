@@ -31,15 +31,17 @@ import type {
 } from '../../../base/domain/outcome';
 import { roundDelay } from '../../../base/rabbitmq/delayQueues';
 import { joinedGroup } from '../../../base/messages/grants';
+import { isLocalCopy } from '../../../base/messages/localCopy';
 import { releaseOf } from '../../../base/messages/release';
 import { newWaitLimitId } from '../../../base/messages/waitLimit';
 import { unmarkAccepted } from '../../tasks/records/accepted';
 import { attemptEntry, failureContext, lastEntry } from './failureContext';
 import { type Cue, deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
+import type { Retry } from './quickRetries';
 import type { SettlementPublisher } from './settlementPublisher';
 import type { RedisClient } from '../../../base/redis/client';
 import { afterEnd } from '../../tasks/outcomes/afterEnd';
-import type { RecordResult, RetryRequest, TaskStateStore } from '../../tasks/lifecycle/taskState';
+import type { RecordResult, TaskStateStore } from '../../tasks/lifecycle/taskState';
 
 /** In these cases the delivery is dropped or requeued, so its task does not take over the message's files. */
 const UNUSED: readonly WithoutRun['kind'][] = ['duplicate', 'superseded', 'canceled'];
@@ -64,6 +66,10 @@ interface SettlementOptions {
     start: StartingPoint | undefined,
     leased: LeasedTask,
   ): NextState;
+  /** Applies the rules of `quickRetries.ts`. */
+  hasten(next: Retry, leased: LeasedTask): Promise<Retry>;
+  /** Called once the message of a retry that `allowsRetrial` is in RabbitMQ. */
+  offerRetrial(task: Task, retry: RetryMessage): void;
   /** Holds the queue if the run has failed at a daily quota, and the trigger is set to wait for it. */
   reachedQuota(leased: LeasedTask, result: RunResult): Promise<QuotaVerdict | undefined>;
   /** Tells admission that a node has postponed a task, so that other tasks can wait too. Returns the outcome to apply. */
@@ -90,6 +96,8 @@ const REDUNDANT_LAG_MS = 30_000;
 interface Recorded {
   readonly result: SettleResult;
   publish?(): Promise<void>;
+  /** Set after a failed retrial, whose task still depends on the message that the delivery is a copy of. */
+  readonly keepsOriginal?: boolean;
 }
 
 /**
@@ -153,7 +161,7 @@ export class Settlement {
     if (!state) return undefined;
     recorded?.();
     await state.publish?.();
-    await this.followUp(task);
+    if (!state.keepsOriginal) await this.followUp(task);
     const { kind } = state.result;
     if (task.reference.agent_swarm_files && (kind === 'done' || kind === 'canceled'))
       await this.options.payloads.releaseFiles(task);
@@ -267,7 +275,7 @@ export class Settlement {
    */
   async requeueLater(task: Task, afterMs: number, ack: Ack): Promise<SettleResult> {
     const delayMs = roundDelay(afterMs);
-    await this.options.publisher.publishRequeued(task, delayMs);
+    if (!isLocalCopy(task.delivery)) await this.options.publisher.publishRequeued(task, delayMs);
     ack(task.delivery.tag);
     return { kind: 'requeued', delayMs };
   }
@@ -337,13 +345,14 @@ export class Settlement {
     const obstacle = obstacleOf(result);
     const asked = 'isAsked' in result && result.isAsked ? true : undefined;
     const cue = { obstacle: quota && obstacle === 'busy' ? 'quota' : obstacle, asked } as const;
-    if (next.kind === 'retry' || !next.cause.error) return { ...next, cue };
+    if (next.kind === 'retry') return await options.hasten({ ...next, cue }, leased);
+    if (!next.cause.error) return { ...next, cue };
     const start = await options.taskState.readStart(leased.task);
     return options.reconsider({ ...next, cue }, start, leased);
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {
-    const { task, lease, attemptInfo } = leased;
+    const { task, lease } = leased;
     const { by = 'ended' } = next;
     switch (next.kind) {
       case 'done': {
@@ -356,42 +365,61 @@ export class Settlement {
         // If `next.by` is set, a node reported the cancellation, and Redis has already recorded it.
         if (!next.by) await this.options.taskState.cancel(task);
         return { result: { kind: 'canceled' } };
-      case 'retry': {
-        const { delayMs, counts, isFree = false, snoozesAnew = false, error, cue } = next;
-        const retry = {
-          id: randomUUID(),
-          delayMs,
-          attempt: attemptInfo.attempt + (counts ? 1 : 0),
-          snoozes: snoozesAnew ? 0 : attemptInfo.snoozes + (counts || isFree ? 0 : 1),
-        };
-        const entry = attemptEntry(error, delayMs, counts, currentTime(), cue);
-        const result = { kind: 'retried', retry, counts } as const;
-        const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
-        const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;
-        return await this.scheduleRetry(leased, request, result);
-      }
-      case 'waiting': {
-        const { waitLimitMs, suspendUntilResumed } = this.options;
-        await suspendUntilResumed(task.key, next.untilMs);
-        const { attempt, snoozes } = attemptInfo;
-        const retry = { id: newWaitLimitId(), delayMs: waitLimitMs, attempt, snoozes };
-        const entry = attemptEntry({ message: 'waits at a Wait node' }, waitLimitMs, false);
-        const request = { to: 'waiting', retry, entry, by } as const;
-        return await this.scheduleRetry(leased, request, { kind: 'waiting', retry });
-      }
+      case 'retry':
+        return await this.recordRetry(leased, next, by);
+      case 'waiting':
+        return await this.recordWait(leased, next.untilMs, by);
       case 'dead_lettered':
         return await this.recordDeadLetter(leased, next.cause, by, next.cue);
     }
   }
 
-  private async scheduleRetry(
-    { task, lease }: LeasedTask,
-    request: RetryRequest,
-    result: SettleResult,
+  /**
+   * A failed retrial keeps its retry. With a new message for each, an outage would fill the queue with obsolete ones.
+   */
+  private async recordRetry(
+    leased: LeasedTask,
+    next: Retry,
+    by: TaskOutcomeKind,
   ): Promise<RecordedState> {
-    const status = await this.options.taskState.scheduleRetry(task, lease, request);
+    const { task, attemptInfo } = leased;
+    const { counts, isFree = false, snoozesAnew = false, allowsRetrial, error, cue } = next;
+    const release = releaseOf(task);
+    const keepsOriginal = allowsRetrial === true && isLocalCopy(task.delivery);
+    const leftMs = Math.round((release?.earlyMs ?? 0) - (performance.now() - task.arrivedAt));
+    const retry = {
+      id: keepsOriginal ? task.messageId : randomUUID(),
+      delayMs: keepsOriginal ? Math.max(0, leftMs) : next.delayMs,
+      attempt: attemptInfo.attempt + (counts ? 1 : 0),
+      snoozes: snoozesAnew ? 0 : attemptInfo.snoozes + (counts || isFree ? 0 : 1),
+    };
+    const entry = attemptEntry(error, retry.delayMs, counts, currentTime(), cue);
+    const releaseMs = outageReleaseMs(next, release?.cause === 'outage_ended');
+    const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;
+    const status = await this.options.taskState.scheduleRetry(task, leased.lease, request);
     if (status !== 'recorded') return notRecorded(status);
-    return { result, publish: () => this.publishRetry(task, request.retry) };
+    const result = { kind: 'retried', retry, counts } as const;
+    if (keepsOriginal) return { result, keepsOriginal };
+    const publish = async () => {
+      await this.publishRetry(task, retry);
+      if (allowsRetrial) this.options.offerRetrial(task, retry);
+    };
+    return { result, publish };
+  }
+
+  private async recordWait(
+    { task, lease, attemptInfo }: LeasedTask,
+    untilMs: number | undefined,
+    by: TaskOutcomeKind,
+  ): Promise<RecordedState> {
+    const { waitLimitMs, suspendUntilResumed, taskState } = this.options;
+    await suspendUntilResumed(task.key, untilMs);
+    const { attempt, snoozes } = attemptInfo;
+    const retry = { id: newWaitLimitId(), delayMs: waitLimitMs, attempt, snoozes };
+    const entry = attemptEntry({ message: 'waits at a Wait node' }, waitLimitMs, false);
+    const status = await taskState.scheduleRetry(task, lease, { to: 'waiting', retry, entry, by });
+    if (status !== 'recorded') return notRecorded(status);
+    return { result: { kind: 'waiting', retry }, publish: () => this.publishRetry(task, retry) };
   }
 
   private async recordDeadLetter(

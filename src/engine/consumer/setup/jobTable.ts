@@ -17,6 +17,8 @@ const JOBS = {
   conversations: 'closing',
   /** Adjusts the prefetch to rate limits and outages. Each session has its own job. */
   prefetch: 'closing',
+  /** Tests for the end of an outage with tasks that have failed in it. */
+  retrials: 'closing',
   /** Renews the loans of overflow queues, and finds those that other triggers use. Each session has its own job. */
   overflowQueues: 'closing',
   /** Notices when the task lane is empty, so that no task waits for a lost message. Each session has its own job. */

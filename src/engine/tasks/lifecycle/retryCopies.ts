@@ -81,11 +81,25 @@ async function publishCopy(
     const copy = withRelease(task, id, { cause: cause as ReleaseCause, earlyMs });
     await publish(copy, { id, delayMs: 0, attempt, snoozes });
   }
-  await finishReleaseScript.run(
-    redis,
-    { ...keys, ...redis.keys.retrySets(queueId) },
-    { retryId: id, taskKey: key, isPublished: json !== undefined },
-  );
+  await forgetRetry(redis, queueId, key, id, json !== undefined);
+}
+
+/**
+ * Removes a retry that has left the delay queues early from the queue's pending retries, and deletes its stored copy.
+ *
+ * @param isPublished false if the copy was gone. A retry that is still delayed then stays pending.
+ */
+export async function forgetRetry(
+  redis: RedisClient,
+  queueId: string,
+  taskKey: string,
+  retryId: string,
+  isPublished = true,
+): Promise<void> {
+  const { keys } = redis;
+  const own = { task: keys.task(queueId, taskKey), copy: keys.retryCopy(queueId, retryId) };
+  const args = { retryId, taskKey, isPublished };
+  await finishReleaseScript.run(redis, { ...own, ...keys.retrySets(queueId) }, args);
 }
 
 /**

@@ -32,6 +32,8 @@ export interface HistoryEntry extends Attempt {
   readonly login?: RejectedLogin | undefined;
   readonly obstacle?: Obstacle | undefined;
   readonly asked?: true | undefined;
+  /** Whether a quick retry follows. */
+  readonly quick?: true | undefined;
   readonly start?: StartingPoint | undefined;
   readonly run?: RunMark | undefined;
   /**

@@ -93,6 +93,8 @@ export interface StepFailure {
   readonly onlyQuotes?: true | undefined;
   /** Whether the failure is a service error. `message` and `status` are not enough to tell, as for an SMTP reply. */
   readonly isOfService?: true | undefined;
+  /** Whether the request is known to be over: see `wasRefused`. */
+  readonly wasRefused?: true | undefined;
   /** Whether the node is Stop and Error. */
   readonly stops?: true | undefined;
 }

@@ -2,7 +2,7 @@ import { getOrInsert } from '../../../base/core/maps';
 import { shorten } from '../../../base/core/text';
 import type { EarlierAttempt, ReplayStart, RetryFrom } from '../../../base/failures/startingPoint';
 import { endOfLastWrite, hasStopped } from './plan';
-import { isFinishedWrite, ROOT } from './step';
+import { isFinishedWrite, isWrite, ROOT, type Step } from './step';
 import type { StepTree } from './stepTree';
 
 /* What the dashboard and Replay may know of a journal, which they cannot decrypt: names and counts, but no data. */
@@ -12,6 +12,8 @@ export interface StepSummary {
   readonly rule: RetryFrom;
   /** Whether Stop and Error has ended the attempt. */
   readonly hasStopped: boolean;
+  /** Whether the next attempt, if it comes at once, is sure to make no write a second time. */
+  readonly repeatsNoWrite?: boolean;
   /** The nodes that have finished steps, in the order of their first. */
   readonly nodes: readonly FinishedNode[];
   /** How many more nodes there are. */
@@ -59,10 +61,18 @@ export function summarize(tree: StepTree, rule: RetryFrom): StepSummary {
   return {
     rule,
     hasStopped: hasStopped(tree),
+    repeatsNoWrite: repeatsNoWrite(steps, rule),
     nodes: all.filter((node) => shown.has(node)),
     omitted: all.length - shown.size,
   };
 }
+
+/** Only Last Write keeps every finished write. A write that has not finished may still be committing. */
+const repeatsNoWrite = (steps: readonly Step[], rule: RetryFrom): boolean =>
+  steps.every(({ effect, state, failure }) => {
+    if (!isWrite(effect)) return true;
+    return state === 'done' ? rule === 'last_write' : failure?.wasRefused === true;
+  });
 
 /** Returns the attempt with a fencing token, if the history has it, and the attempts after it. */
 export const attemptsSince = (

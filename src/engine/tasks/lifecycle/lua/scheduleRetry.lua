@@ -1,7 +1,8 @@
 -- Moves a task to `retrying` or `waiting` before its delayed message is published, so that the same message can be
 -- published again after a crash.
 --
--- ARG.messageId, ARG.retryId: the IDs of the delivered message and of the delayed message
+-- ARG.messageId, ARG.retryId: the IDs of the delivered message and of the delayed message. They are the same after a
+--   failed retrial, whose message is still in RabbitMQ.
 -- ARG.ttlMs: how long to keep the task hash after the delay ends
 -- ARG.entry: the history entry (JSON)
 -- ARG.envelope, ARG.copyStatus: a copy of the task's message (JSON, or ''), and the status of that copy
@@ -25,8 +26,9 @@ if ARG.to == 'waiting' and has_ended and task.state == 'running' and task.fence 
 end
 local other = end_run(KEY.task, task, ARG.fence, ARG.fingerprint, ARG.by, ARG.ttlMs)
 if other then return other end
+local is_same = ARG.retryId == ARG.messageId
 redis.call('HSET', KEY.task, 'state', ARG.to, 'fence', ARG.fence, 'from', ARG.messageId, 'retry_id', ARG.retryId,
-  'retry_at', int(now_ms + ARG.delayMs), 'published', 0, 'attempts', ARG.failedAttempts, 'snoozes', ARG.snoozes,
+  'retry_at', int(now_ms + ARG.delayMs), 'published', is_same and 1 or 0, 'attempts', ARG.failedAttempts, 'snoozes', ARG.snoozes,
   'fingerprint', ARG.fingerprint)
 redis.call('HSETNX', KEY.task, 'first_seen', int(now_ms))
 if tonumber(ARG.snoozes) > 0 then redis.call('HSETNX', KEY.task, 'snoozed_at', int(now_ms))
@@ -36,7 +38,7 @@ else redis.call('HDEL', KEY.task, 'snoozed_at') end
 local ids = (task.ids or name_of(ARG.messageId, ARG.fingerprint)) .. '\n' .. name_of(ARG.retryId, ARG.fingerprint)
 -- `ids` normally stops growing at 4000 bytes. The exception is a `waiting` task: the ID of its timeout message is
 -- always recorded, because that message can arrive long after the task has ended.
-if #ids <= 4000 or ARG.to == 'waiting' then redis.call('HSET', KEY.task, 'ids', ids) end
+if not is_same and #ids <= 4000 or ARG.to == 'waiting' then redis.call('HSET', KEY.task, 'ids', ids) end
 add_to_history(KEY.task, ARG.entry)
 if ARG.to == 'retrying' then
   evict_rejected(task.answers, ARG.failedIn, ARG.mayRejectResponse)
@@ -47,7 +49,7 @@ if ARG.to == 'retrying' then
   end
   -- Remove the task's previous retry from the set of pending retries. When a retry is started early,
   -- `finishRelease.lua` normally does this. But the retry may fail before that script runs.
-  redis.call('ZREM', KEY.retriesById, ARG.messageId)
+  if not is_same then redis.call('ZREM', KEY.retriesById, ARG.messageId) end
   -- Redis keeps a copy of each retrying task's message. Limit the total size of these copies per queue. The total is
   -- estimated by assuming that every copy is as large as this one. Checking Redis's memory limit is not enough: Redis
   -- may have no limit, and in a container it may report the memory of the whole host.
