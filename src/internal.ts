@@ -18,6 +18,8 @@ export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './
 export { counted, duration, figure, sum } from './base/core/format';
 export { isObject, type Json, jsonIn, type JsonObject } from './base/core/json';
 export { getOrInsert, memoize, perObject } from './base/core/maps';
+export { readStrain } from './base/core/strain';
+export { type HostBounds, MAX_AUTOMATIC_PREFETCH } from './base/domain/bottleneck';
 export { mask } from './base/core/mask';
 export { REPORT_WAIT_MS, retryWhileUnavailable } from './base/core/retryWhileUnavailable';
 export { sha256, sha256OfList } from './base/core/sha256';
@@ -291,6 +293,7 @@ export {
   type StartFailure,
   startFailureOf,
 } from './engine/queues/startFailures';
+export { sendSignal, type Signal } from './engine/queues/signals';
 export { type CanceledByName, type CancelQuery } from './engine/tasks/cancel/cancelByName';
 export { cancelGroup } from './engine/tasks/cancel/cancelSwarm';
 export { watchForStoppedExecution } from './engine/tasks/cancel/stoppedParents';

@@ -4,9 +4,9 @@ import { manualPage } from '../../credentials/manual';
 import { swarmCredentials } from '../lib/forms/credentials';
 import { field, movedToOptions, propertiesOf, shownIf } from '../lib/forms/fields';
 import { queueField } from '../lib/forms/queueFields';
-import { before, CURRENT_VERSION, since } from '../lib/forms/versions';
+import { before, CURRENT_VERSION, defaultsOf, since } from '../lib/forms/versions';
 import { meteringForm, meteringOptions } from './metering';
-import { commonOptions, consumerOptions, DEFAULTS, messageFields, sections } from './options';
+import { commonOptions, consumerOptions, messageFields, sections } from './options';
 
 /** The fields that select the queue and determine how its messages are parsed. */
 export const queueForm = {
@@ -18,8 +18,8 @@ export const queueForm = {
   },
   prefetch: field.number(
     'Parallel Tasks (Prefetch)',
-    'Maximum number of concurrent tasks. In queue mode, keep it within the total concurrency of your workers.',
-    { min: 1, max: 2000, default: DEFAULTS.prefetch },
+    "Maximum number of concurrent tasks. If empty, it follows the provider's rate limit and what n8n and other services can take, up to 99.",
+    { min: 1, max: 2000, placeholder: 'Automatic', ...defaultsOf('prefetch') },
   ),
   ...messageFields,
   messageFormat: movedToOptions(messageFields.messageFormat),

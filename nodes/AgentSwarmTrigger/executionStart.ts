@@ -25,6 +25,7 @@ import {
 import { storeUnreached } from '../lib/executions/futileErrors';
 import { storeDigests } from '../lib/executions/runDigests';
 import { takeOverErrorWorkflow } from '../lib/executions/skipErrorWorkflow';
+import { signalLoad } from '../lib/executions/signals';
 import { obeyStop } from '../lib/executions/stopWatch';
 import { saveTurnsOnce } from '../lib/executions/turnsOnce';
 import { readRedisSettings } from '../lib/forms/credentials';
@@ -132,6 +133,8 @@ async function beginTasks(
   const hinting = hintAtSharing(context, items, redis).catch(() => undefined);
   const following = follow(context, items, redis);
   const withSettings: WithRedis = async (operation) => await withRedis(await redis, operation);
+  const [first] = tokensOf(items);
+  if (first) signalLoad(context, withSettings, first.queueId);
   onExecutionEnd(
     context,
     () => Promise.resolve(withSettings),

@@ -7,6 +7,7 @@ import {
   DAY_MS,
   HOUR_MS,
   isObject,
+  MAX_AUTOMATIC_PREFETCH,
   MINUTE_MS,
   parseJson,
   readFlag,
@@ -19,6 +20,7 @@ import {
 import { n8nSetting } from '../lib/n8nInternals/access/environment';
 import { propertiesOf, type Take, toSettings } from '../lib/forms/fields';
 import { readDataSchema } from '../lib/forms/schemas';
+import { isAutomatic } from '../lib/forms/parallelTasks';
 import { KIB, toFraction } from '../lib/forms/parameters';
 import { nameIn, requiredName } from '../lib/forms/queueFields';
 import { readLimits, readRateLimitName } from '../lib/forms/rateLimitFields';
@@ -42,6 +44,7 @@ const FIELDS = propertiesOf({ ...retiredFields, ...queueForm, ...consumerOptions
 export function readConsumerSettings(context: ITriggerFunctions): TriggerSettings {
   const values = readFormValues(context);
   checkStepOptions(context.getNode(), graphOf(context).nodes);
+  const isPrefetchAutomatic = isAutomatic(context.getNode(), values.prefetch) || undefined;
   return toSettings(triggerSchema, FIELDS, values, (take) => ({
     topology: {
       queue: take('queue', requiredName('Enter the name of the queue to consume.')),
@@ -70,7 +73,8 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     dataSchema: take('dataSchema', (schema, label) =>
       readDataSchema(context, readJson(schema, label), take('cleanData')),
     ),
-    prefetch: take('prefetch'),
+    prefetch: isPrefetchAutomatic ? MAX_AUTOMATIC_PREFETCH : take('prefetch'),
+    isPrefetchAutomatic,
     batchSize: take('batchSize'),
     batchWaitMs: take('batchWaitMs'),
     runsResends: behaviourOf(context.getNode()).runsResends,

@@ -49,9 +49,9 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
   const longSilence = conversation && describeLongSilence(conversation);
   if (longSilence)
     context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${longSilence}`);
-  const { observe, findMistakes } = new WorkerWatch(context, settings.topology.queue);
+  const { observe, findMistakes, readBounds } = new WorkerWatch(context, settings.topology.queue);
   watchForShutdown();
-  const log = logEvents(context, settings.topology.queue);
+  const log = logEvents(context, settings.topology.queue, settings.isPrefetchAutomatic);
   const deadLettered = takeOverErrorWorkflow(context)
     ? (failed: FailedTask) => reportDeadLetter(context, failed)
     : undefined;
@@ -64,7 +64,7 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
       broker: () => readBrokerSettings(context),
       redis: () => readRedisSettings(context),
     },
-    host: { ...n8nRuns(context, observe), deadLettered, findMistakes },
+    host: { ...n8nRuns(context, observe), deadLettered, findMistakes, readBounds },
     workflow: { name: workflow.name ?? '', id: workflow.id },
     trigger: triggerIdOf(context),
     node: context.getNode().name,
@@ -117,7 +117,7 @@ const WARNINGS: readonly EventName[] = [
   'lease_expired',
 ];
 
-function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
+function logEvents({ logger }: ITriggerFunctions, queue: string, isAutomatic = false): EmitEvent {
   let problem = '';
   /** Logs each distinct problem once, not on every retry. */
   const warn = (text: string) => {
@@ -138,7 +138,9 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
       problem = '';
     },
     prefetch_changed: ({ prefetch }) =>
-      logger.info(`Agent Swarm: queue "${queue}" now has prefetch ${prefetch}`),
+      logger[isAutomatic ? 'debug' : 'info'](
+        `Agent Swarm: queue "${queue}" now has prefetch ${prefetch}`,
+      ),
     waiting_for_rate_limit({ rateLimit, why }) {
       if (why === 'unknown')
         warn(`tasks are waiting because rate limit "${rateLimit}" does not exist`);

@@ -164,9 +164,11 @@ function n8nFindings(
   if (!queues || env.EXECUTIONS_MODE !== 'queue') return found.all;
   const limit = Number(env.N8N_CONCURRENCY_PRODUCTION_LIMIT ?? -1);
   const concurrency = limit > 0 ? limit : DEFAULT_CONCURRENCY;
+  // An automatic prefetch stays within the slots by itself.
   const prefetch = queues
-    .filter(({ replacedBy }) => replacedBy === undefined)
+    .filter(({ replacedBy, consumer }) => !replacedBy && !consumer?.isPrefetchAutomatic)
     .reduce((sum, { consumer }) => sum + (consumer?.prefetch ?? 0), 0);
+  if (prefetch === 0 && queues.length > 0) return found.all;
   const wanted = `The triggers start up to ${prefetch} tasks concurrently (sum of Parallel Tasks)`;
   if (workers === undefined) {
     found.add(

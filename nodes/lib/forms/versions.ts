@@ -180,6 +180,8 @@ export const NEW_DEFAULTS = {
   includeFiles: { earlier: false, now: true },
   itemShape: { earlier: 'task', now: 'item' },
   parallelOutput: { earlier: 'reports', now: 'auto' },
+  /** Empty means automatic. */
+  prefetch: { earlier: 10, now: '' },
   quickRetries: { earlier: false, now: true },
   returnFiles: { earlier: false, now: true },
   /** In the versions without `retriesFromFailedNode`, the default is Trigger. */
@@ -189,8 +191,8 @@ export const NEW_DEFAULTS = {
 } as const satisfies Record<string, ChangedDefault>;
 
 interface ChangedDefault {
-  readonly earlier: string | boolean;
-  readonly now: string | boolean;
+  readonly earlier: string | number | boolean;
+  readonly now: string | number | boolean;
 }
 
 type ChangedOption = keyof typeof NEW_DEFAULTS;

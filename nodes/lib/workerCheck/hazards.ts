@@ -11,6 +11,7 @@ import {
   triggerSchema,
 } from '../../../src/internal';
 import { kindOf, targetsOf, waitsForRequest } from '../executions/workflowGraph';
+import { isAutomatic } from '../forms/parallelTasks';
 import { readNumberField } from '../forms/parameters';
 import { behaviourOf } from '../forms/versions';
 import { safely } from '../n8nInternals/access/safely';
@@ -22,7 +23,7 @@ import { isToolIn } from './routes';
 
 /** The trigger's settings. A value is undefined if an expression sets it. */
 export interface TriggerLimits {
-  readonly prefetch: number | undefined;
+  readonly prefetch: number | 'automatic' | undefined;
   readonly batchSize: number | undefined;
   readonly taskTimeoutMs: number | undefined;
   readonly waitLimitMs: number | undefined;
@@ -48,7 +49,9 @@ export function limitsOf(trigger: INode): TriggerLimits {
   const read = (name: string, label: string, factor: number, byDefault?: number) =>
     values[name] === undefined ? byDefault : fixed(values[name], label, factor);
   return {
-    prefetch: read('prefetch', '', 1, DEFAULTS.prefetch),
+    prefetch: isAutomatic(trigger, values.prefetch)
+      ? 'automatic'
+      : read('prefetch', '', 1, DEFAULTS.prefetch),
     batchSize: read('batchSize', '', 1, DEFAULTS.batchSize),
     taskTimeoutMs: read('taskTimeoutMinutes', '(Minutes)', MINUTE_MS, DEFAULTS.taskTimeoutMs),
     waitLimitMs: read('maxWaitHours', '(Hours)', HOUR_MS, DEFAULTS.waitLimitMs),
@@ -67,13 +70,19 @@ const ownKindOf = ({ type }: INode): string | undefined =>
 const optionsOf = (node: INode): Fields => fieldsIn(node.parameters.options);
 
 /** n8n counts the rows and then writes the next one, unless it uses Google's own append. */
-const sheetAppend: Hazard = (node, { prefetch = Infinity, batchSize = 1 }) => {
+export function overwritesRows(node: INode): boolean {
   const appends = ['append', 'appendOrUpdate'].includes(node.parameters.operation as string);
   // eslint-disable-next-line no-restricted-properties -- Google Sheets is a node of n8n.
-  if (kindOf(node) !== 'googleSheets' || node.typeVersion < 3 || !appends) return undefined;
-  if (optionsOf(node).useAppend || (prefetch === 1 && batchSize === 1)) return undefined;
+  const isSheet = kindOf(node) === 'googleSheets' && node.typeVersion >= 3;
+  return isSheet && appends && !optionsOf(node).useAppend;
+}
+
+const sheetAppend: Hazard = (node, { prefetch, batchSize = 1 }) => {
+  if (!overwritesRows(node) || (prefetch === 1 && batchSize === 1)) return undefined;
   return [
-    'appends in parallel tasks, whose rows can overwrite each other.',
+    prefetch === 'automatic' && batchSize === 1
+      ? 'appends rows that could overwrite each other, so only one task runs at a time.'
+      : 'appends in parallel tasks, whose rows can overwrite each other.',
     'Switch on Options > Minimise API Calls, or move the node after Run in Parallel.',
   ];
 };

@@ -1,15 +1,24 @@
 import type { INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
-import { describeMistake, MINUTE_MS, type WorkerMistake } from '../../../src/internal';
+import {
+  describeMistake,
+  type HostBounds,
+  MINUTE_MS,
+  type WorkerMistake,
+} from '../../../src/internal';
+import { concurrencyLimit } from '../n8nInternals/instance/concurrency';
 import { watchPublications } from '../n8nInternals/instance/publication';
 import { readWorkflow } from '../n8nInternals/otherExecutions/subExecutions';
 import { graphOf, type WorkflowGraph } from '../n8nInternals/runData/nodeRuns';
 import { checkWorker } from './checkWorker';
+import { overwritesRows } from './hazards';
 import { fieldsOfItem, SeenFields } from './seenFields';
-import { loadWorker, type Worker } from './worker';
+import { loadWorker, partsOf, type Worker } from './worker';
 
 /** How often sub-workflows are read again. Publishing one does not publish its caller. */
 const CALLEES_MS = MINUTE_MS;
+/** The same while tasks run. */
+const CALLEES_IN_USE_MS = 10_000;
 
 /** The cached result of the last check. It is reused until the worker is reloaded or a task has a new field. */
 interface Checked {
@@ -42,7 +51,7 @@ export class WorkerWatch {
 
   /** @throws if n8n's database is unavailable */
   readonly findMistakes = async (): Promise<WorkerMistake[]> => {
-    const worker = await this.readWorker();
+    const worker = await this.readWorker(CALLEES_MS);
     const { checked, seen } = this;
     if (checked && checked.worker === worker && checked.fieldCount === seen.size)
       return checked.mistakes;
@@ -54,11 +63,21 @@ export class WorkerWatch {
     return mistakes;
   };
 
-  private async readWorker(): Promise<Worker | undefined> {
+  /** @throws if n8n's database is unavailable */
+  readonly readBounds = async (): Promise<HostBounds> => {
+    const worker = await this.readWorker(CALLEES_IN_USE_MS);
+    const [overwrites] = (worker ? partsOf(worker) : []).flatMap(({ nodes, label }) =>
+      nodes.filter(overwritesRows).map(label),
+    );
+    const limit = concurrencyLimit();
+    return { overwrites, slots: limit && { count: limit.slots, setting: limit.setting } };
+  };
+
+  private async readWorker(calleesMs: number): Promise<Worker | undefined> {
     const { context } = this;
     if (this.loaded && (await this.wasPublished())) this.graph = this.loaded = undefined;
     const { worker, at = 0 } = this.loaded ?? {};
-    if (worker && (worker.callees.size === 0 || performance.now() - at < CALLEES_MS)) return worker;
+    if (worker && (worker.callees.size === 0 || performance.now() - at < calleesMs)) return worker;
     this.graph ??= await readWorkflow(context.getWorkflow().id ?? '');
     const { id } = context.getNode();
     const read = this.graph && (await loadWorker(context, this.graph, (node) => node.id === id));

@@ -9,7 +9,7 @@ const WITH_TASKS = {
   budgetReserved:
     "Lower the model's Maximum Number of Tokens, run fewer tasks in parallel, or raise the limit.",
   rateLimitFull:
-    'Lower Parallel Tasks in Agent Swarm Trigger, raise Max Wait, or raise the limit if the provider allows it.',
+    'Enter a lower number in Parallel Tasks of Agent Swarm Trigger, raise Max Wait, or raise the limit if the provider allows it.',
   noTenant: 'Send the task with a tenant, or set the Tenant option.',
   noReportedTenant: 'Send the task with a tenant.',
   /** The nodes that have the field Budget. */

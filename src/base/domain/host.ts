@@ -1,3 +1,4 @@
+import type { HostBounds } from './bottleneck';
 import type { ExecutionEnd, RunEnd } from './outcome';
 import type { Hop } from './taskBody';
 import type { UnmeteredChange } from './usage';
@@ -167,6 +168,8 @@ export interface RunHost {
   readonly wasPublished?: () => Promise<boolean>;
   /** Checks the published workflow. Called with each heartbeat. */
   readonly findMistakes?: () => Promise<readonly WorkerMistake[]>;
+  /** Called every few seconds while tasks run, if Parallel Tasks is automatic. */
+  readonly readBounds?: () => Promise<HostBounds>;
   /** Called before `resume`. If this method is omitted, every execution is considered ready. */
   readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**

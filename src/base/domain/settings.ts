@@ -1,6 +1,7 @@
 import { z } from 'zod/v4';
 
 import { dataSchema } from '../jsonSchema/dataSchema';
+import { MAX_AUTOMATIC_PREFETCH } from './bottleneck';
 import { taskRateLimitSchema } from './rateLimits';
 import { messagePath } from './messagePath';
 import { MAX_BODY_BYTES } from './names';
@@ -151,6 +152,8 @@ export const consumerSchema = z
      * many run. That limit is either `rateLimit` below or the rate limit of a model in the workflow.
      */
     prefetch: integer(1, 2000).default(10),
+    /** Whether the consumer finds its own ceiling, up to `prefetch`. See `PrefetchCeiling`. */
+    isPrefetchAutomatic: z.boolean().optional(),
     /** Maximum number of deliveries per execution. Must not exceed `prefetch`. */
     batchSize: integer(1, 1000).default(1),
     /** Maximum time to wait for a batch to fill, in ms. */
@@ -218,6 +221,10 @@ export const consumerSchema = z
      * and queue.
      */
     queueId: z.string().max(512).default(''),
+  })
+  .refine((settings) => !settings.isPrefetchAutomatic || settings.batchSize <= settings.prefetch, {
+    path: ['batchSize'],
+    message: `is larger than ${MAX_AUTOMATIC_PREFETCH}, so Parallel Tasks needs a number that is at least as large`,
   })
   .refine((settings) => settings.batchSize <= settings.prefetch, {
     path: ['batchSize'],

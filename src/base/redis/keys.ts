@@ -127,6 +127,8 @@ export class Keys {
   readonly workflows = (queueId: string) => `${this.ofQueue(queueId)}:workflows`;
   /** Hash: the `WorkerMistake`s of those workflows, as JSON by workflow ID. */
   readonly mistakes = (queueId: string) => `${this.ofQueue(queueId)}:mistakes`;
+  /** Hash: what a queue's executions tell its trigger, which empties it. See `signals.ts`. */
+  readonly signals = (queueId: string) => `${this.ofQueue(queueId)}:signals`;
   /** String: describes the outage (open circuit breaker) that is throttling a queue's consumer, as JSON. */
   readonly outage = (queueId: string) => `${this.ofQueue(queueId)}:outage`;
   /** String: the queues and exchanges that a trigger needs but cannot declare, as JSON. */

@@ -1,4 +1,5 @@
 import { retryWhileUnavailable } from '../../base/core/retryWhileUnavailable';
+import { readStrain } from '../../base/core/strain';
 import type { EmitEvent } from '../../base/domain/events';
 import type { RunHost } from '../../base/domain/host';
 import type {
@@ -21,6 +22,7 @@ import { movedAsTask } from '../deadLetters/movedDeadLetters';
 import { GroupProgress } from '../groups/progress';
 import { TaskPayloads } from '../payloads/taskPayloads';
 import { QueueCounters } from '../queues/counters';
+import { takeSignals } from '../queues/signals';
 import { CancelCheck } from '../tasks/cancel/cancelCheck';
 import { executionStopsJob } from '../tasks/cancel/stopRequests';
 import { IdWriter } from '../tasks/lifecycle/idWriter';
@@ -40,6 +42,7 @@ import { joinsJob, outcomesJob, resumesJob } from './followUp';
 import { AutoPrefetch } from './session/autoPrefetch';
 import { ControlWatcher } from './session/controlWatcher';
 import { HandBack } from './session/handBack';
+import { PrefetchCeiling } from './session/prefetchCeiling';
 import type { SessionContext } from './session/sources';
 import {
   createSettlement,
@@ -117,7 +120,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     outageGate: pacing.outageGate,
     instance: options.instance,
     owner: { via: 'initial_limits', workflow, node },
-    prefetch: () => autoPrefetch.prefetch,
+    prefetch: () => autoPrefetch.slots,
   });
   const settling = createSettlement({
     ...options,
@@ -206,15 +209,27 @@ interface Pacing {
 }
 
 function createPacing(options: ConsumerContextOptions, { rateLimits }: Stores): Pacing {
-  const { settings, redis, queueId, workflow, emit, jobs } = options;
+  const { settings, redis, queueId, host, workflow, emit, jobs } = options;
   const requestJob = (name: JobName) => jobs.request(name);
   const outageGate = new OutageGate({ settings, redis, queueId, emit, requestJob });
   const controls = new ControlWatcher({ redis, queueId, emit, onTrial: () => outageGate.hurry() });
+  const rateLimit = settings.rateLimit?.name;
+  const ceiling = new PrefetchCeiling({
+    host,
+    rateLimits,
+    readStrain,
+    reserves: settings.rateLimit?.use === 'reserve' ? rateLimit : undefined,
+    batchSize: settings.batchSize,
+    takeSignals: () => takeSignals(redis, queueId),
+  });
   const autoPrefetch = new AutoPrefetch({
     rateLimits,
     queueId,
     isOutage: () => outageGate.isOutage,
-    rateLimit: settings.rateLimit?.name,
+    rateLimit,
+    automatic: settings.isPrefetchAutomatic
+      ? { ceiling, requestJob: () => requestJob('prefetch') }
+      : undefined,
     workflowId: workflow.id ?? '',
     min: settings.batchSize,
     max: settings.prefetch,
@@ -284,7 +299,10 @@ function createDeliveryPath(
       running.count += 1;
       return () => (running.count -= 1);
     },
-    inFlightChanged: () => queueCounters.changed(),
+    inFlightChanged() {
+      queueCounters.changed();
+      parts.pacing.autoPrefetch.wake();
+    },
     verified: (delivery, signal) =>
       waitForRedis(async () => {
         const verified = await runs.signer.verified(delivery);
@@ -367,6 +385,10 @@ function startJobs(
     resumes: resumesJob(options),
     lists: lists.flushJob(),
     listRepair: lists.repairJob(),
-    counters: queueCounters.job(() => ({ ...countInFlight(), oldestSentAt: driver.oldestSentAt })),
+    counters: queueCounters.job(() => ({
+      ...countInFlight(),
+      oldestSentAt: driver.oldestSentAt,
+      bottleneck: pacing.autoPrefetch.bottleneck,
+    })),
   });
 }

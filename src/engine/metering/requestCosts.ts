@@ -25,6 +25,7 @@ import {
   swarmOfRootExecution,
   swarmOfTask,
 } from '../../llm/spending/swarmLedger';
+import { sendSignal } from '../queues/signals';
 import { reportOutcomeWithRetry } from '../tasks/outcomes/reportOutcome';
 import {
   type AppliedBudget,
@@ -299,6 +300,8 @@ export class RequestCosts {
       };
       for (const swarm of swarms)
         withRedis((redis) => noteBudgetWait(redis, swarm, note)).catch(() => undefined);
+      const queueId = this.options.tasks[0]?.queueId;
+      if (queueId) sendSignal(withRedis, queueId, { kind: 'budget', name: label });
     };
     const asked = { budgets, cost: most, required, timeZone, workflow, waits };
     const result = await waitForBudgets(withRedis, asked, wait);

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { ClosedError } from '../../base/core/errors';
 import type { Job } from '../../base/core/jobs';
 import { mask } from '../../base/core/mask';
+import type { Bottleneck } from '../../base/domain/bottleneck';
 import { HEADER } from '../../base/domain/names';
 import { currentTime } from '../../base/core/time';
 import { truncate } from '../../base/core/text';
@@ -42,6 +43,7 @@ interface InFlightCounts {
    * earlier task with the same idempotency key.
    */
   readonly oldestSentAt?: number | undefined;
+  readonly bottleneck?: Bottleneck | undefined;
 }
 
 /** A summary of execution results since the last flush to Redis. */
@@ -175,7 +177,7 @@ export class QueueCounters {
   }
 
   /** Flushes the counts to Redis. Never rejects: on failure, the counts are carried over to the next flush. */
-  private async write({ running, all, oldestSentAt }: InFlightCounts): Promise<void> {
+  private async write({ running, all, oldestSentAt, bottleneck }: InFlightCounts): Promise<void> {
     const { redis, queueId, counts, lastSent, ends, returning } = this;
     const now = performance.now();
     this.isChanged = false;
@@ -197,6 +199,8 @@ export class QueueCounters {
           waiting: all - running,
           validMs: 3 * REPORT_EVERY_MS,
           oldestSentAt: oldestSentAt && Math.round(oldestSentAt),
+          // Waits for a tenant or a key are not the prefetch's doing, and leave slots free.
+          bottleneck: running > 0 && !oldestSentAt ? JSON.stringify(bottleneck) : undefined,
           counters: [...counts].map(([name, increment]) => ({ name, increment })),
           requeued: returning.map(({ id, at }) => ({ id, delayMs: Math.round(at - now) })),
         },
@@ -227,6 +231,7 @@ const addCountsScript = luaScript(__dirname, 'addCounts', {
     failures: lua.numeral,
     error: lua.text,
     oldestSentAt: lua.optional(lua.numeral),
+    bottleneck: lua.optional(lua.text),
     counters: lua.list({ name: lua.text, increment: lua.numeral }),
     requeued: lua.list({ id: lua.text, delayMs: lua.number }),
   },

@@ -1,3 +1,4 @@
+import type { Bottleneck } from '../../base/domain/bottleneck';
 import type { RedisClient } from '../../base/redis/client';
 import { luaScript } from '../../base/redis/script';
 import { lua } from '../../base/redis/scriptTypes';
@@ -20,6 +21,8 @@ export interface QueueState {
   readonly retrying: number;
   /** The current streak of failed executions. Undefined if the latest execution succeeded. */
   readonly failing: QueueFailures | undefined;
+  /** What keeps the trigger from running more tasks at once. Absent if none runs, or if their number is growing. */
+  readonly bottleneck?: Bottleneck | undefined;
   /** Names of the rate limits that this queue's LLM requests have used in the last month. */
   readonly rateLimits: readonly string[];
 }
@@ -33,7 +36,7 @@ export interface QueueFailures {
 
 export async function readQueueState(redis: RedisClient, queueId: string): Promise<QueueState> {
   const { keys } = redis;
-  const [rateLimits, running, heldBack, retrying, suspended, oldest, failures, since, error] =
+  const [rateLimits, running, heldBack, retrying, suspended, oldest, ...rest] =
     await readQueueScript.run(
       redis,
       {
@@ -43,6 +46,7 @@ export async function readQueueState(redis: RedisClient, queueId: string): Promi
       },
       {},
     );
+  const [failures, since, error, bottleneck] = rest;
   const count = Number(failures);
   return {
     running: Number(running),
@@ -51,6 +55,7 @@ export async function readQueueState(redis: RedisClient, queueId: string): Promi
     heldBack: Number(heldBack),
     retrying: Number(retrying),
     failing: count > 0 ? { count, since: new Date(Number(since)), error } : undefined,
+    ...(bottleneck !== '' && { bottleneck: JSON.parse(bottleneck) as Bottleneck }),
     rateLimits,
   };
 }
@@ -65,6 +70,7 @@ type Reply = [
   failures: string,
   failingSince: string,
   error: string,
+  bottleneck: string,
 ];
 
 const readQueueScript = luaScript(__dirname, 'readQueue', {

@@ -19,6 +19,7 @@ type SharedSettings =
   | 'topology'
   | 'message'
   | 'prefetch'
+  | 'isPrefetchAutomatic'
   | 'taskTimeoutMs'
   | 'brokerTimeoutMs'
   | 'lanes'

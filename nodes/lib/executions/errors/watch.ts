@@ -60,6 +60,19 @@ export function watchErrors(context: IExecuteFunctions, inherited?: ErrorNote[])
   replaceNodeTypes(context, watching);
 }
 
+/** The listeners of `onRefusal`, by the notes that an execution shares with its sub-workflows. */
+const refusalListeners = new WeakMap<ErrorNote[], (node: string) => void>();
+
+/** Calls `listener` after each node run in which a service has refused a request as one too many. */
+export function onRefusal(context: IExecuteFunctions, listener: (node: string) => void): void {
+  const notes = notesIn(flowContextOf(context));
+  if (notes) refusalListeners.set(notes, listener);
+}
+
+function reportRefusal(context: IExecuteFunctions): void {
+  refusalListeners.get(notesIn(flowContextOf(context)) ?? [])?.(context.getNode().name);
+}
+
 /** Keeps the diagnosis of a suspended sub-workflow's error, because n8n resumes the caller with only its message. */
 export function noteFailedCall(notes: ErrorNote[], { message: text, error }: FailedCall): void {
   if (!fieldsIn(error)[DIAGNOSIS]) return;
@@ -79,6 +92,8 @@ const watching = perObject((type: INodeType) =>
     } catch (error) {
       safely(() => new NodeErrors(context, requests).noteThrown(error));
       throw error;
+    } finally {
+      if (requests.wasThrottled) safely(() => reportRefusal(context));
     }
   }),
 );
@@ -178,6 +193,9 @@ class NodeErrors {
       isAuthored: !request && isOfAuthor(node, text, first),
       data: () => (this.data ??= taskDataIn(record, [node.parameters, request?.sent])),
     });
+    // Not every service is reached through n8n's request helpers.
+    if (error.condition === 'rate_limited' && !callsWorkflow(node))
+      this.requests.wasThrottled = true;
     return { text, message: error.message, diagnosis: diagnosisOf(error) };
   }
 }

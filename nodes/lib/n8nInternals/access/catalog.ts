@@ -109,7 +109,7 @@ export const INTERNALS = {
   worker_count: {
     problem: 'the job queue of a worker cannot be read',
     effect:
-      'Run in Parallel never waits in place in the last free slot of a worker, and shares out the slots of one worker only.',
+      'Run in Parallel never waits in place in the last free slot of a worker, and shares out the slots of one worker only. An automatic Parallel Tasks stays within them too.',
   },
   cancellation_errors: {
     problem: 'the cancellation errors have other names',

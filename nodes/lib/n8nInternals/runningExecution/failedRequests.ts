@@ -15,6 +15,8 @@ export interface FailedRequest {
 
 /** Remembers which of a running node's requests and Data Table queries have failed. It changes none of them. */
 export class FailedRequests {
+  /** Whether any request was answered with HTTP 429, even one that the node has repeated or ignored. */
+  wasThrottled = false;
   /** The outcome of the last call for each input item. A node that calls again has handled the earlier failure. */
   private readonly byItem = new Map<unknown, FailedRequest | undefined>();
   private last: FailedRequest | undefined;
@@ -24,6 +26,7 @@ export class FailedRequests {
       const { body, qs, form } = call.options;
       const note = (error: unknown, isThrown: boolean) => {
         this.last = error ? { error, isThrown, sent: [body, qs, form] } : undefined;
+        if (error && statusesIn(error).includes(429)) this.wasThrottled = true;
         this.byItem.set(call.itemIndex, this.last);
       };
       try {
@@ -59,6 +62,12 @@ export class FailedRequests {
     }
     return table;
   }
+}
+
+/** The helpers differ in where their errors have the status. */
+function statusesIn(error: unknown): number[] {
+  const { statusCode, status, httpCode, response } = fieldsIn(error);
+  return [statusCode, status, httpCode, fieldsIn(response).status].map(Number);
 }
 
 /** Returns what a response says about a failure, if the helper has not thrown for it. */

@@ -1,25 +1,26 @@
 import type { Job } from '../../../base/core/jobs';
+import type { Bottleneck } from '../../../base/domain/bottleneck';
 import type { RateLimitState } from '../../../base/domain/rateLimits';
 import type { ConsumerChannel } from '../../../base/rabbitmq/consumerChannel';
 import type { RateLimits } from '../../../llm/rateLimiter/rateLimits';
+import { type PrefetchCeiling, START } from './prefetchCeiling';
 
 /** Interval between prefetch adjustments. */
 const EVERY_MS = 2000;
 /** How long the names of a workflow's rate limits are cached. */
 const NAMES_AGE_MS = 30_000;
-/** Initial prefetch when a rate limit applies. It is low so that a full queue does not swamp a small rate limit. */
-const START = 10;
 /**
  * Thresholds for the share of LLM requests that wait: the prefetch grows below `FEW_WAIT`, shrinks above `MANY_WAIT`.
  */
 const FEW_WAIT = 0.1;
 const MANY_WAIT = 0.25;
+const THROTTLED_MS = 15_000;
 const GROWTH = 1.5;
 const SHRINKAGE = 0.8;
 
 export interface Load {
   readonly prefetch: number;
-  /** Bounds on the prefetch: `min` is the batch size, and `max` is the trigger's Prefetch setting. */
+  /** Bounds on the prefetch: `min` is the batch size, and `max` is Parallel Tasks or the automatic ceiling. */
   readonly min: number;
   readonly max: number;
   /** Number of deliveries that hold a concurrency slot. */
@@ -33,21 +34,22 @@ export interface Load {
  * Returns the next prefetch. By Little's law a consumer needs rate x duration deliveries in flight; any more would only
  * wait for the rate limit. Neither rate nor duration has to be measured: if many LLM requests are waiting, the prefetch
  * is too high, and if few are waiting while all slots are busy, it may be too low. The aim is to keep some requests
- * waiting, so that the rate limit is fully used.
+ * waiting, so that the rate limit is fully used. While more tasks run than the prefetch allows, the last reduction has
+ * not taken effect yet, so there is no further one.
  */
 export function nextPrefetch(load: Load): number {
   const { prefetch, min, max, inFlight, calls, waiting } = load;
   const portion = waiting / Math.max(1, calls + waiting);
-  if (portion > MANY_WAIT) return Math.max(min, Math.floor(prefetch * SHRINKAGE));
-  if (portion < FEW_WAIT && inFlight >= prefetch)
-    return Math.min(max, Math.ceil(prefetch * GROWTH));
-  return prefetch;
+  const within = (size: number) => Math.max(min, Math.min(max, size));
+  if (portion > MANY_WAIT && inFlight <= prefetch) return within(Math.floor(prefetch * SHRINKAGE));
+  if (portion < FEW_WAIT && inFlight >= prefetch) return within(Math.ceil(prefetch * GROWTH));
+  return within(prefetch);
 }
 
 /** How long successful executions are remembered. Matches the window in which a rate limit counts requests. */
 const MINUTE_MS = 60_000;
 
-type State = RateLimitState<unknown>;
+type State = RateLimitState<unknown> & { readonly name: string };
 
 export interface AutoPrefetchOptions {
   readonly rateLimits: Pick<RateLimits, 'state' | 'ofQueue' | 'ofWorkflow' | 'waitedFor'>;
@@ -57,6 +59,14 @@ export interface AutoPrefetchOptions {
   readonly workflowId: string;
   readonly min: number;
   readonly max: number;
+  /** Set if Parallel Tasks is automatic. It then takes the place of `max`. */
+  readonly automatic?:
+    | {
+        readonly ceiling: PrefetchCeiling;
+        /** Runs the job at once. */
+        requestJob(): void;
+      }
+    | undefined;
   /** Whether the circuit breaker is open. The prefetch is then 1, so that the other tasks stay in RabbitMQ. */
   isOutage(): boolean;
   /** Called when the target prefetch changes. */
@@ -69,7 +79,7 @@ interface Slots {
   tick(): void;
 }
 
-/** Adjusts the prefetch of a consumer to its rate limits, and to outages. The value is kept across reconnects. */
+/** Adjusts the prefetch of a consumer to its rate limits, its ceiling and outages. It is kept across reconnects. */
 export class AutoPrefetch {
   /** The target prefetch. An outage temporarily overrides it with 1. */
   private target: number;
@@ -82,6 +92,13 @@ export class AutoPrefetch {
   private isPrepared = false;
   /** Start times (`performance.now()`) of the successful executions that started in the last minute. */
   private successes: number[] = [];
+  /** The last rate limit for which more than a few requests have waited, and when (`performance.now()`). */
+  private throttled: { readonly name: string; readonly at: number } | undefined;
+  /**
+   * An idle trigger does not poll the host, whose workflow may change meanwhile. So its first task runs alone, until the
+   * ceiling has been read again.
+   */
+  private activity: 'idle' | 'waking' | 'busy' = 'idle';
 
   constructor(private readonly options: AutoPrefetchOptions) {
     const { rateLimit, max } = options;
@@ -91,16 +108,46 @@ export class AutoPrefetch {
 
   /** Chooses the initial prefetch. Call before consuming starts. */
   async prepare(): Promise<void> {
-    const { min, max } = this.options;
+    const { min, automatic } = this.options;
     if (this.isPrepared) return;
     this.isPrepared = true;
     // Ignore Redis errors: no task runs while Redis is unavailable, and the rate limit names are read again later.
     await this.readNames().catch(() => undefined);
-    if (this.known.names.length > 0) this.target = Math.min(max, Math.max(min, START));
+    await automatic?.ceiling.readBounds();
+    if (automatic || this.known.names.length > 0)
+      this.target = Math.min(this.ceiling.prefetch, Math.max(min, START));
   }
 
   get prefetch(): number {
     return this.options.isOutage() ? 1 : this.target;
+  }
+
+  /** How many tasks may run at a time. */
+  get slots(): number {
+    const { automatic, min } = this.options;
+    return automatic && this.activity !== 'busy' ? Math.min(min, this.prefetch) : this.prefetch;
+  }
+
+  /** What keeps the prefetch from growing. Undefined while it grows, and in an outage. */
+  get bottleneck(): Bottleneck | undefined {
+    const { ceiling, target, throttled } = this;
+    if (this.options.isOutage()) return undefined;
+    // The prefetch swings around what a rate limit allows, so that cause outlasts the waits.
+    if (throttled && performance.now() - throttled.at < THROTTLED_MS)
+      return { kind: 'rate_limit', name: throttled.name, prefetch: target };
+    return target >= ceiling.prefetch ? ceiling : undefined;
+  }
+
+  private get ceiling(): Bottleneck {
+    const { automatic, max } = this.options;
+    return automatic?.ceiling.current ?? { kind: 'setting', prefetch: max };
+  }
+
+  /** Call it when a delivery arrives. */
+  wake(): void {
+    if (this.activity !== 'idle') return;
+    this.activity = 'waking';
+    this.options.automatic?.requestJob();
   }
 
   /** Records a successful execution that started at `startedAt` (`performance.now()`). */
@@ -120,7 +167,8 @@ export class AutoPrefetch {
       // A resize fails only if the channel has closed. The next session opens its channel with the new prefetch.
       isQuiet: true,
       run: async ({ signal }) => {
-        const target = await this.nextTarget(slots);
+        await this.readCeiling(slots);
+        const target = Math.min(await this.nextTarget(slots), this.ceiling.prefetch);
         // After the prefetch has been lowered, more tasks may still be running than it allows. Count these extra tasks
         // toward the target when raising the prefetch again.
         const others = Math.max(0, slots.slotsTaken - current);
@@ -129,11 +177,8 @@ export class AutoPrefetch {
           : Math.max(target - others, Math.min(current, target));
         if (next === current || signal.aborted) return;
         // Update the concurrency limit before the prefetch, so that any extra deliveries can start at once.
-        if (target !== this.target) {
-          this.target = target;
-          slots.tick();
-          this.options.changed(target);
-        }
+        this.setTarget(target);
+        slots.tick();
         // `resize` raises the prefetch by adding a RabbitMQ consumer. On a queue with `x-single-active-consumer`, a
         // second consumer receives nothing. So when raising the prefetch from 1, as after an outage, cancel the
         // existing consumer first.
@@ -144,11 +189,34 @@ export class AutoPrefetch {
     };
   }
 
+  private async readCeiling(slots: Slots): Promise<void> {
+    const { ceiling } = this.options.automatic ?? {};
+    if (!ceiling) return;
+    const inFlight = slots.slotsTaken;
+    ceiling.expire({ inFlight });
+    if (inFlight === 0 && this.activity !== 'waking') return void (this.activity = 'idle');
+    await ceiling.readBounds();
+    await ceiling.readSignals({ prefetch: this.target, inFlight }).catch(() => undefined);
+    if (ceiling.rateLimits.some((name) => !this.known.names.includes(name)))
+      this.namesReadAt = -Infinity;
+    // A lower ceiling applies before any waiting task starts.
+    this.setTarget(Math.min(this.target, this.ceiling.prefetch));
+    this.activity = 'busy';
+    slots.tick();
+  }
+
+  private setTarget(target: number): void {
+    if (target === this.target) return;
+    this.target = target;
+    this.options.changed(target);
+  }
+
   /**
    * Returns the next target prefetch. It is unchanged while Redis is unavailable or a rate limit admits no requests.
    */
   private async nextTarget(slots: Slots): Promise<number> {
-    const { min, max } = this.options;
+    const { min } = this.options;
+    const max = this.ceiling.prefetch;
     const minuteAgo = performance.now() - MINUTE_MS;
     this.successes = this.successes.filter((startedAt) => startedAt > minuteAgo);
     if (this.options.isOutage()) return this.target;
@@ -156,9 +224,13 @@ export class AutoPrefetch {
       await this.readNames();
       if (this.known.names.length === 0) return max;
       const found = await this.waitedFor();
-      if (!found.every(isOpen)) return this.target;
+      const closed = found.find((state) => !isOpen(state));
       const calls = found.reduce((sum, state) => sum + state.calls, 0);
       const waiting = found.reduce((sum, state) => sum + state.waiting, 0);
+      const [busiest] = found.toSorted((one, other) => other.waiting - one.waiting);
+      const cause = closed ?? (waiting > FEW_WAIT * (calls + waiting) ? busiest : undefined);
+      if (cause) this.throttled = { name: cause.name, at: performance.now() };
+      if (closed) return this.target;
       return nextPrefetch({
         prefetch: this.target,
         min,
@@ -181,11 +253,16 @@ export class AutoPrefetch {
    * request per successful execution.
    */
   private async waitedFor(): Promise<State[]> {
-    const { rateLimits, queueId } = this.options;
+    const { rateLimits, queueId, automatic } = this.options;
     const { by, names } = this.known;
-    const relevant = by === 'queue' ? await rateLimits.waitedFor(queueId, names) : names;
-    const states = await Promise.all(relevant.map((name) => rateLimits.state(name)));
-    const found = states.filter((state) => state !== undefined);
+    const used = by === 'queue' ? names : (automatic?.ceiling.rateLimits ?? []);
+    const waited = used.length > 0 ? await rateLimits.waitedFor(queueId, used) : [];
+    const relevant = by === 'queue' ? waited : [...new Set([...names, ...waited])];
+    const read = async (name: string) => {
+      const state = await rateLimits.state(name);
+      return state ? { ...state, name } : [];
+    };
+    const found = (await Promise.all(relevant.map(read))).flat();
     if (by !== 'workflow') return found;
     return found.filter(({ minute }) => minute.requests >= this.successes.length);
   }

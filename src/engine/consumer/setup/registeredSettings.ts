@@ -25,6 +25,7 @@ export function toRegisteredSettings(
     message,
     rateLimit: rateLimit?.name,
     prefetch,
+    ...(settings.isPrefetchAutomatic && { isPrefetchAutomatic: true }),
     taskTimeoutMs,
     brokerTimeoutMs,
     lanes,

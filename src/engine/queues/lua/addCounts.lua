@@ -7,12 +7,14 @@
 -- ARG.validMs: how long this report is valid
 -- ARG.failures, ARG.error: the number of new failures since the last success, and the last error
 -- ARG.oldestSentAt: the send time of the oldest task in the consumer's backlog
+-- ARG.bottleneck: what keeps the consumer from running more tasks (JSON)
 -- ARG.requeued: the ID and remaining delay of each requeued message
 -- Reply: 1.
 --
 -- Fields of the state hash:
 --   - `in:<consumer>`: `<expiry> <running> <waiting>`
 --   - `oldest:<consumer>`: `<expiry> <send time>`
+--   - `bottleneck:<consumer>`: `<expiry> <JSON>`
 --   - `failures`, `failing_since`, `error`: the current streak of failures; absent if the last execution succeeded
 -- include base/redis/minutes
 local DAY_MS = 86400000
@@ -34,9 +36,13 @@ end
 local in_flight = 'in:' .. ARG.consumer
 if ARG.running == '0' and ARG.waiting == '0' then redis.call('HDEL', KEY.now, in_flight)
 else redis.call('HSET', KEY.now, in_flight, int(now_ms + ARG.validMs) .. ' ' .. ARG.running .. ' ' .. ARG.waiting) end
-local oldest = 'oldest:' .. ARG.consumer
-if not ARG.oldestSentAt then redis.call('HDEL', KEY.now, oldest)
-else redis.call('HSET', KEY.now, oldest, int(now_ms + ARG.validMs) .. ' ' .. ARG.oldestSentAt) end
+local function report(name, value)
+  local field = name .. ':' .. ARG.consumer
+  if not value then redis.call('HDEL', KEY.now, field)
+  else redis.call('HSET', KEY.now, field, int(now_ms + ARG.validMs) .. ' ' .. value) end
+end
+report('oldest', ARG.oldestSentAt)
+report('bottleneck', ARG.bottleneck)
 -- Delete expired consumer reports, which crashed consumers leave behind.
 local state = redis.call('HGETALL', KEY.now)
 for at = 1, #state, 2 do

@@ -14,6 +14,7 @@ import { SHORTAGE_REMEDIES } from '../../../engine/queues/overflowQueues';
 import { howToMove, listDeadLettersCommand } from '../../../engine/queues/queues';
 import { describeStartFailure } from '../../../engine/queues/startFailures';
 import { adviceFor, replayAdvice } from '../advice';
+import { describeBottleneck } from '../bottlenecks';
 import { type LifetimeCounts, type QueueSnapshot, waitingIn } from '../snapshot';
 import {
   compare,
@@ -187,12 +188,14 @@ const MORE_CAPACITY = 'Add workers, raise Parallel Tasks or the rate limit, or s
 const BACKLOG =
   'Tasks are waiting for a tenant limit or an idempotency key, so more workers will not help: raise the tenant limits, or look for a long-running task that holds the key.';
 
-function capacityHint({ queue, paused, holds, spilled, now }: QueueSnapshot): string {
+function capacityHint(seen: QueueSnapshot): string {
+  const { queue, paused, holds, spilled, now } = seen;
   if (paused) return `Queue "${queue}" is paused. ${howToResume(queue)}`;
   if (holds?.[0]) return `An exhausted ${kindOf(holds[0])} holds tasks. ${howToRelease(holds[0])}`;
-  return spilled || now?.backlogSince !== undefined
-    ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
-    : MORE_CAPACITY;
+  if (spilled || now?.backlogSince !== undefined)
+    return `${BACKLOG} For other tasks: ${MORE_CAPACITY}`;
+  const limit = describeBottleneck(seen);
+  return limit ? `${limit.text} ${limit.detail} ${limit.hint}` : MORE_CAPACITY;
 }
 
 function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {

@@ -1,10 +1,11 @@
 import type { Child, FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../base/core/format';
+import { describeBottleneck } from '../../../operations/monitoring/bottlenecks';
 import { QUEUE_COLUMNS, type TaskCounts } from '../../../operations/monitoring/queueCounts';
 import type { QueueSnapshot } from '../../../operations/monitoring/snapshot';
 import { type QueueCondition, queueStatus } from '../../../operations/monitoring/statusLabels';
-import { Card, Empty } from '../ui/cards';
+import { Callout, Card, Empty } from '../ui/cards';
 import { Sparkline } from '../ui/charts';
 import { PauseButton } from '../ui/controls';
 import { link } from '../ui/links';
@@ -84,10 +85,12 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
       />
     ),
   });
+  const queues = snapshot.queues.toSorted((one, other) => one.queue.localeCompare(other.queue));
+  const limits = queues.flatMap((queue) => describeBottleneck(queue) ?? []);
   return (
     <Card title="Queues" id="queues">
       <Table
-        rows={snapshot.queues.toSorted((one, other) => one.queue.localeCompare(other.queue))}
+        rows={queues}
         keyOf={({ queueId }) => queueId}
         columns={[
           {
@@ -135,6 +138,9 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
           actionsColumn(pauseButtonOf),
         ]}
       />
+      {limits.map(({ text, detail, hint }) => (
+        <Callout tone="queued" icon="gauge" title={text} detail={detail} next={hint} />
+      ))}
     </Card>
   );
 };

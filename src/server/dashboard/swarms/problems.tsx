@@ -3,7 +3,10 @@ import type { FC, PropsWithChildren } from 'hono/jsx';
 import { counted, figure, sentence, sum } from '../../../base/core/format';
 import { shorten } from '../../../base/core/text';
 import { replayAdvice } from '../../../operations/monitoring/advice';
+import { wordingOfBottleneck } from '../../../operations/monitoring/bottlenecks';
+import type { Wording } from '../../../base/domain/wording';
 import { readPause } from '../../../engine/queues/controls';
+import { readQueueState } from '../../../engine/queues/queueState';
 import type { RegisteredQueue } from '../../../engine/queues/queues';
 import type { RedisClient } from '../../../base/redis/client';
 import type { SwarmChild, SwarmTask } from '../../../operations/swarmTree/children';
@@ -66,6 +69,8 @@ export interface ProblemSources {
   readonly retryable: readonly SwarmChild[];
   readonly queues: readonly RegisteredQueue[];
   readonly stalled: readonly StalledQueue[];
+  /** What limits the queues in which the swarm's tasks wait. */
+  readonly limits: readonly Wording[];
 }
 
 /** A queue that holds up the swarm's tasks because it is paused or has no trigger. */
@@ -102,7 +107,13 @@ export async function readProblems(
     return isConsumed && !isPaused ? [] : { name, isPaused, workflowId: registered?.workflowId };
   };
   const stalled = (await Promise.all([...awaited].map(check))).flat();
-  return { examples, retryable: await readRetryable(redis, swarm), queues, stalled };
+  const readLimit = async ({ queue, queueId }: RegisteredQueue) => {
+    if (!awaited.has(queue) || stalled.some(({ name }) => name === queue)) return [];
+    const { bottleneck } = await readQueueState(redis, queueId);
+    return bottleneck ? wordingOfBottleneck(queue, bottleneck) : [];
+  };
+  const limits = swarm.progress.queued > 0 ? (await Promise.all(queues.map(readLimit))).flat() : [];
+  return { examples, retryable: await readRetryable(redis, swarm), queues, stalled, limits };
 }
 
 /** Shows the swarm's problems, with the first affected task as the example for each kind of problem. */
@@ -112,6 +123,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
   retryable,
   queues,
   stalled,
+  limits,
 }) => {
   const { swarm, withInput } = context;
   const { progress, root, joins, last } = swarm;
@@ -201,7 +213,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
         <LinkButton href={swarmLink(swarm, { show: 'problems' })}>View tasks</LinkButton>
       </Callout>
     )),
-    ...pace(context),
+    ...pace(context, limits),
     closedEarly(swarm),
     failedSteps(swarm),
   ].filter(Boolean);
@@ -342,19 +354,19 @@ function failedSteps({ tree }: Swarm) {
 }
 
 /** Says why a running swarm is slow, and whether it will miss its deadline. */
-function pace({ swarm, now, budgetWait }: RowContext) {
+function pace({ swarm, now, budgetWait }: RowContext, limits: readonly Wording[]) {
   const { at, late } = expectedEndOf(swarm.tree, now) ?? {};
   const slowed = budgetWait && wordingOfBudgetWait(budgetWait);
   return [
-    slowed && (
+    ...(slowed ? [slowed] : limits).map(({ text, detail, hint }) => (
       <Callout
-        tone="warn"
+        tone={slowed ? 'warn' : 'queued'}
         icon="gauge"
-        title={slowed.text}
-        detail={slowed.detail}
-        next={slowed.hint}
+        title={text}
+        detail={detail}
+        next={hint}
       />
-    ),
+    )),
     late && (
       <Callout
         tone="warn"
@@ -365,7 +377,7 @@ function pace({ swarm, now, budgetWait }: RowContext) {
             <Time at={late.deadline} />.
           </>
         }
-        next={`Raise Parallel Tasks in the trigger, and publish. For the next run, raise Deadline in ${late.about.node ?? 'the fan-out'}.`}
+        next={`Let more tasks run at once. For the next run, raise Deadline in ${late.about.node ?? 'the fan-out'}.`}
       />
     ),
   ];
@@ -387,7 +399,7 @@ function closedEarly({ tree }: Swarm) {
               <Time at={group.deadline} />.
             </>
           ),
-          next: 'Later results are not counted. Raise Deadline, or Parallel Tasks in the trigger that runs the tasks.',
+          next: 'Later results are not counted. Raise Deadline, or let more tasks run at once.',
         }
       : {
           title: `Too many tasks failed: ${node} needed ${counted(minDone, 'success', 'successes')}.`,

@@ -60,7 +60,12 @@ const options = collections
 
 test("the form's defaults match the engine's, even when options are added at their default values", () => {
   const topology = { ...DEFAULTS.topology, queue: 'work' };
-  const retry = { ...DEFAULTS.retry, skipsFutile: false, atDailyQuota: 'snooze' };
+  const retry = {
+    ...DEFAULTS.retry,
+    skipsFutile: false,
+    atDailyQuota: 'snooze',
+    retriesQuickly: false,
+  };
   expect(read()).toEqual({
     ...DEFAULTS,
     topology,
@@ -376,4 +381,38 @@ test('an unknown value of Retry From is refused with its choices', () => {
   const node = { typeVersion: 4, parameters: triggerParameters({ retryFrom: 'last' }, 4) };
   const context = { ...form({ queue: 'work' }, 4), getNode: () => node as never };
   expect(() => readConsumerSettings(context)).toThrow('Retry From is not one of its choices');
+});
+
+test.each<[version: number, typed: unknown, prefetch: number, isAutomatic: boolean]>([
+  [5, undefined, 99, true],
+  [5, null, 99, true],
+  [5, ' Automatic', 99, true],
+  [5, 10, 10, false],
+  [5, '500', 500, false],
+  [4, undefined, 10, false],
+  [4, '', 10, false],
+  [4, 'auto', 99, true],
+  [2, undefined, 10, false],
+])(
+  'in version %s, Parallel Tasks %j is a prefetch of %i',
+  (version, typed, prefetch, isAutomatic) => {
+    const settings = readSaved(version, (typed === undefined ? {} : { prefetch: typed }) as never);
+    expect([settings.prefetch, !!settings.isPrefetchAutomatic]).toEqual([prefetch, isAutomatic]);
+  },
+);
+
+test('a batch that an automatic Parallel Tasks could never fill is refused', () => {
+  expect(() => readSaved(5, triggerParameters({ batchSize: 100 }))).toThrow(
+    'Batch Size is larger than 99, so Parallel Tasks needs a number',
+  );
+  expect(readSaved(5, triggerParameters({ batchSize: 50 })).batchSize).toBe(50);
+});
+
+test.each([
+  [5, {}, true],
+  [5, { quickRetries: false }, false],
+  [4, {}, false],
+  [4, { quickRetries: true }, true],
+])('in version %s with %j, Quick Retries is %s', (version, fields, isOn) => {
+  expect(readSaved(version, triggerParameters(fields, version)).retry.retriesQuickly).toBe(isOn);
 });
