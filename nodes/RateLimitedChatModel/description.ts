@@ -73,7 +73,7 @@ const rateLimitedChatModelForm = {
     ),
     charsPerToken: field.number(
       'Characters per Token',
-      'Used to estimate the size of a prompt before it is sent. About 4 for English, 1 to 2 for many other scripts.',
+      'Used to estimate the size of a prompt before it is sent. At 4, which suits English, other scripts count for more. Any other number applies to every character.',
       inRange('charsPerToken'),
     ),
   }),

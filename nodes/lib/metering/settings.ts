@@ -4,6 +4,7 @@ import { invalidValue, isBlank, MINUTE_MS, type RateLimitLimits } from '../../..
 import { readNumberField } from '../forms/parameters';
 import { nameIn } from '../forms/queueFields';
 import { MAX_WAIT_MINUTES, readLimits } from '../forms/rateLimitFields';
+import { CHARS_PER_TOKEN } from './measure';
 
 export { readPrices } from './priceFields';
 
@@ -26,7 +27,7 @@ export interface GateSettings {
 export const DEFAULTS = {
   ifFull: 'wait',
   maxWaitMinutes: MAX_WAIT_MINUTES,
-  charsPerToken: 4,
+  charsPerToken: CHARS_PER_TOKEN,
   maxOutputTokens: 4096,
 } as const;
 

@@ -39,7 +39,7 @@ const fields = {
   }),
   inputTokens: field.number(
     'Input Tokens',
-    'Estimated prompt tokens. One token is about four characters of English text.',
+    'Estimated prompt tokens. One token is about four characters of English text, or one of Chinese, Japanese or Korean.',
     { placeholder: 'e.g. {{ Math.ceil($json.text.length / 4) }}' },
   ),
   maxOutputTokens: field.number('Max Output Tokens', 'Maximum number of response tokens'),

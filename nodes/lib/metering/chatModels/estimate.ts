@@ -4,6 +4,7 @@ import {
   firstIn,
   type ModelRequest,
   readBilledOptions,
+  sum,
 } from '../../../../src/internal';
 import type { Message, StartParams } from '../../langchain/types';
 import { charsOf, modelNameIn, tokensOf } from '../measure';
@@ -57,7 +58,7 @@ export function readRequest(
   const parts = given.flatMap(partsOf);
   const files = parts.filter(isFile);
   const texts = parts.filter((part) => !isFile(part));
-  const chars = [...texts, ...tools].reduce<number>((sum, part) => sum + charsOf(part), 0);
+  const chars = sum([...texts, ...tools].map((part) => charsOf(part, charsPerToken)));
   const messages = given.filter((message) => typeof message !== 'string');
   const maxOutput = firstIn(sources, (source) =>
     firstIn(OUTPUT_LIMITS, (name) => positive(source[name])),

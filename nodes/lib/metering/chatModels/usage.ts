@@ -48,7 +48,9 @@ function estimate(result: LlmResult, request: ModelRequest, charsPerToken: numbe
     fieldsIn(fieldsIn(result.llmOutput).estimatedTokenUsage),
   ]);
   if (ofLangChain) return { ...ofLangChain, by: 'estimate' };
-  const chars = (result.generations ?? []).flat().reduce((sum, each) => sum + lengthOf(each), 0);
+  const chars = (result.generations ?? [])
+    .flat()
+    .reduce((sum, each) => sum + lengthOf(each, charsPerToken), 0);
   const estimated = { input: request.input, by: 'estimate' } as const;
   return chars === 0 ? estimated : { ...estimated, output: tokensOf(chars, charsPerToken) };
 }
@@ -122,8 +124,10 @@ function asOpenAiUsage(usage: Fields): Fields {
   };
 }
 
-function lengthOf({ text, message }: Generation): number {
+function lengthOf({ text, message }: Generation, charsPerToken: number): number {
   const calls = Array.isArray(message?.tool_calls) ? message.tool_calls : [];
   const response = text || (typeof message?.content === 'string' ? message.content : '');
-  return response.length + (calls.length === 0 ? 0 : charsOf(calls));
+  return (
+    charsOf(response, charsPerToken) + (calls.length === 0 ? 0 : charsOf(calls, charsPerToken))
+  );
 }

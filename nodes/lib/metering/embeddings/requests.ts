@@ -12,7 +12,7 @@ import type {
   SendRequest,
 } from '../../langchain/embeddingsModels';
 import { baseUrlOf, gatewayOf, limitNameOf } from '../../langchain/modelIdentity';
-import { modelNameIn, tokensOf } from '../measure';
+import { charsOf, modelNameIn, tokensOf } from '../measure';
 import type { MeteredEndpoint } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
 import {
@@ -37,10 +37,10 @@ const storedBytes = new WeakMap<object, number>();
 const OPTION = /model|type|format|role|keep_alive|truncate/i;
 
 /** Counts the characters of the text to embed, in a request of any provider's format. */
-function charsIn(input: unknown): number {
-  if (typeof input === 'string') return input.length;
+function charsIn(input: unknown, charsPerToken: number): number {
+  if (typeof input === 'string') return charsOf(input, charsPerToken);
   return Object.entries(fieldsIn(input)).reduce(
-    (sum, [name, value]) => (OPTION.test(name) ? sum : sum + charsIn(value)),
+    (sum, [name, value]) => (OPTION.test(name) ? sum : sum + charsIn(value, charsPerToken)),
     0,
   );
 }
@@ -105,7 +105,7 @@ export class EmbeddingsRequests {
   private async send(request: EmbeddingsRequest, refusals: unknown[]): Promise<unknown> {
     const { endpoint, model } = this;
     const { settings } = this.meter.source;
-    const input = tokensOf(charsIn(request.input), settings.charsPerToken);
+    const input = tokensOf(charsIn(request.input, settings.charsPerToken), settings.charsPerToken);
     const providerErrors = new Set<unknown>();
     const plain: PlainRequest<unknown> = {
       endpoint,

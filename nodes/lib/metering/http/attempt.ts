@@ -12,14 +12,13 @@ import {
 } from '../../../../src/internal';
 import { wantsFullResponse } from '../../n8nInternals/runningExecution/requestHelpers';
 import type { Outcome } from '../llmRequest';
-import { tokensOf } from '../measure';
+import { CHARS_PER_TOKEN, charsOf, tokensOf } from '../measure';
 import {
   type ObservedCall,
   observedCall,
   observeDuring,
   type ProviderResponse,
 } from '../responseHeaders';
-import { DEFAULTS } from '../settings';
 import { peek } from './peek';
 import type { ApiRequest } from './request';
 
@@ -165,8 +164,7 @@ function estimate({ api, request }: ApiRequest, body: unknown) {
   const estimated = { input: request.input, by: 'estimate' } as const;
   if (request.mayBeUnpriced) return { ...estimated, input: 0 };
   if (api.kind === 'embeddings') return { ...estimated, output: 0 };
-  const chars = [body].flat().reduce<number>((sum, one) => sum + factsOfBody(one).text.length, 0);
-  return chars === 0
-    ? estimated
-    : { ...estimated, output: tokensOf(chars, DEFAULTS.charsPerToken) };
+  const texts = [body].flat().map((one) => factsOfBody(one).text);
+  const chars = charsOf(texts.join(''), CHARS_PER_TOKEN);
+  return chars === 0 ? estimated : { ...estimated, output: tokensOf(chars, CHARS_PER_TOKEN) };
 }

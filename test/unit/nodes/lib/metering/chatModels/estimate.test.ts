@@ -37,6 +37,25 @@ test.each<[what: string, found: ReturnType<typeof estimate>, expected: object]>(
   expect(found).toMatchObject(expected);
 });
 
+// The counts are those of the encodings o200k_base and cl100k_base.
+test.each([
+  ['Chinese', '请总结这位客户的投诉，并判断是否需要退款。回答不要超过三句话。', 19, 31],
+  ['Japanese', 'このお客様の苦情を要約し、返金が必要かどうか判断してください。', 21, 31],
+  ['Korean', '이 고객의 불만 사항을 요약하고 환불이 필요한지 판단해 주세요.', 19, 35],
+  ['Russian', 'Кратко изложите жалобу клиента и решите, нужен ли возврат денег.', 19, 27],
+  ['Arabic', 'لخص شكوى هذا العميل وقرر ما إذا كان يحتاج إلى استرداد المبلغ.', 19, 41],
+  ['Hindi', 'इस ग्राहक की शिकायत का सारांश दें और तय करें कि धनवापसी चाहिए या नहीं।', 20, 69],
+  ['Thai', 'โปรดสรุปข้อร้องเรียนของลูกค้าและตัดสินว่าต้องคืนเงินหรือไม่', 22, 50],
+])('the estimate for %s is near what tokenizers count', (_language, text, fewest, most) => {
+  expect(estimate([text]).input).toBeGreaterThanOrEqual(0.8 * fewest);
+  expect(estimate([text]).input).toBeLessThanOrEqual(1.2 * most);
+});
+
+test('a Characters per Token that the user has changed applies to every script', () => {
+  const how = { charsPerToken: 2, maxOutputTokens: 1 };
+  expect(readRequest(['请总结这封邮件。'], {}, {}, how).input).toBe(4);
+});
+
 const result = (message: object, more: object = {}) => ({
   generations: [[{ text: TEXT, message, ...more }]],
 });
