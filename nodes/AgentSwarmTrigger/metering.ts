@@ -1,17 +1,19 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
-import { type Fields, fieldsIn, readDollars, textIn, ValidationError } from '../../src/internal';
+import { fieldsIn, textIn } from '../../src/internal';
 import { deliveryOf, traceOfDelivery } from '../lib/executions/deliveryFinder';
 import type { MeteringPlan } from '../lib/executions/meteringPlan';
 import { field, shownIf } from '../lib/forms/fields';
 import { readFlagField, withoutExpressions } from '../lib/forms/parameters';
+import { limitsField } from '../lib/forms/rateLimitFields';
 import { budgetTimeZone } from '../lib/forms/timeZone';
 import { behaviourOf } from '../lib/forms/versions';
 import { budgetField, checkFixedBudget, readOwnBudget } from '../lib/metering/budgetFields';
-import { priceKeyOf } from '../lib/metering/executionMeter';
+import { triggerOwnerOf } from '../lib/metering/modelOwner';
 import { priceFields, pricesField } from '../lib/metering/priceFields';
 import { inRange, readWaitAndOutput } from '../lib/metering/settings';
 import { checkExecutionEvents } from '../lib/n8nInternals/checks';
+import { fixedRowsOf, readModelLimits, readModelPrices, rowsOf } from './modelRows';
 
 export const meteringForm = {
   meterRequests: field.flag(
@@ -28,6 +30,12 @@ export const meteringForm = {
 };
 
 const IF_METERING = { '/meterRequests': [true] };
+
+const modelField = (example: string) =>
+  field.text('Model', 'Model name as it appears in requests', {
+    required: true,
+    placeholder: `e.g. ${example}`,
+  });
 
 /**
  * These options are read per execution rather than at activation, so that their expressions can refer to the input
@@ -60,21 +68,31 @@ export const meteringOptions = {
     },
     { show: IF_METERING },
   ),
+  modelLimits: field.list(
+    'Model Limits',
+    'models',
+    {
+      model: modelField('gemini-2.5-flash'),
+      limits: limitsField('Limits', "The provider's limits for this model and your API key"),
+    },
+    {
+      description:
+        'Rate limits for models whose provider reports none, such as Gemini. They apply to every workflow that uses the model with the same API key.',
+      placeholder: 'Add model',
+      show: IF_METERING,
+    },
+  ),
   prices: field.list(
     'Prices',
     'models',
     {
-      model: field.text('Model', 'Model name as it appears in requests', {
-        required: true,
-        placeholder: 'e.g. llama-3.3-70b',
-      }),
+      model: modelField('llama-3.3-70b'),
       input: priceFields.input,
       output: priceFields.output,
     },
     {
       description: pricesField.description,
       placeholder: 'Add model',
-
       show: IF_METERING,
     },
   ),
@@ -93,13 +111,12 @@ export function readMeteringPlan(
 ): MeteringPlan | undefined {
   const read = (name: string, otherwise: unknown): unknown =>
     context.getNodeParameter(name, 0, otherwise);
-  const { metersRequests, metersWholeTask, passesRefusalOn, assumesPrices } = behaviourOf(
-    context.getNode(),
-  );
+  const node = context.getNode();
+  const { metersRequests, metersWholeTask, passesRefusalOn, assumesPrices } = behaviourOf(node);
   if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   // eslint-disable-next-line no-restricted-properties -- n8n needs the version to resolve the node's credentials
-  const { name: trigger, type, typeVersion, credentials = {} } = context.getNode();
+  const { name: trigger, type, typeVersion, credentials = {} } = node;
   const options = fieldsIn(read('options.llmRequests.values', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);
   return {
@@ -123,6 +140,10 @@ export function readMeteringPlan(
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
     prices: readModelPrices(rowsOf(read('options.prices', {}))),
+    limits: {
+      owner: triggerOwnerOf(context, node),
+      models: readModelLimits(rowsOf(read('options.modelLimits', {}))),
+    },
   };
 }
 
@@ -134,43 +155,10 @@ export function readMeteringPlan(
  */
 export function checkMeteringForm(context: Pick<ITriggerFunctions, 'getNode'>): void {
   const { meterRequests, budget, options } = context.getNode().parameters;
-  const { llmRequests, prices } = fieldsIn(options);
+  const { llmRequests, prices, modelLimits } = fieldsIn(options);
   if (!behaviourOf(context.getNode()).metersRequests || meterRequests === false) return;
   checkFixedBudget(budget);
   readWaitAndOutput(withoutExpressions(fieldsIn(llmRequests).values));
-  const isFixed = (row: Fields) =>
-    Object.keys(withoutExpressions(row)).length === Object.keys(row).length;
-  readModelPrices(rowsOf(prices).filter(isFixed));
-}
-
-/** Returns the rows of Prices as an array. n8n stores an array, but an expression may return a single row. */
-const rowsOf = (prices: unknown): Fields[] => [fieldsIn(prices).models ?? []].flat().map(fieldsIn);
-
-function readModelPrices(rows: readonly Fields[]): MeteringPlan['prices'] {
-  const prices = rows.map((row) => {
-    const name = textIn(row.model);
-    if (name === undefined) {
-      throw new ValidationError(
-        'Model',
-        'is empty in Prices',
-        'Enter the model name, or remove the entry.',
-      );
-    }
-    const price = (value: unknown, label: string): number => {
-      const dollars = readDollars(value, label);
-      if (dollars !== undefined) return dollars;
-      throw new ValidationError(label, `is missing for "${name}"`, 'Enter 0 if it is free.');
-    };
-    const [input, output] = [price(row.input, 'Input Price'), price(row.output, 'Output Price')];
-    return { model: priceKeyOf(name), input, output };
-  });
-  const repeated = prices.find(
-    ({ model }, at) => prices.findIndex((one) => one.model === model) < at,
-  );
-  if (!repeated) return prices;
-  throw new ValidationError(
-    'Prices',
-    `lists "${repeated.model}" twice`,
-    'Remove one of the entries.',
-  );
+  readModelPrices(fixedRowsOf(prices));
+  readModelLimits(fixedRowsOf(modelLimits));
 }

@@ -66,8 +66,8 @@ export async function supplyModel(
 }
 
 /**
- * Creates the meter from this node's settings. If Agent Swarm Trigger meters the execution, the trigger's budgets and
- * prices apply as well.
+ * Creates the meter from this node's settings. If Agent Swarm Trigger meters the execution, the trigger's budgets,
+ * prices and limits apply as well.
  */
 async function openMeter(
   context: ISupplyDataFunctions,
@@ -86,6 +86,7 @@ async function openMeter(
     ...{ context, itemIndex, redis, settings, tasks, passesRefusalOn, allowsErrorOutput },
     assumesPrices: assumesPrices || ofTrigger?.plan.assumesPrices,
     owner: modelOwnerOf(context, settings.maxMs),
+    limitsOf: ofTrigger?.limitsOf,
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
     queueId: ofTrigger?.queueId ?? queueIdOf(context),
     reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Responses'),

@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import type { BudgetSettings, OwnPrices } from '../../../src/internal';
+import type { BudgetSettings, ModelOwner, OwnPrices, RateLimitLimits } from '../../../src/internal';
 import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 
 /**
@@ -27,8 +27,16 @@ export interface MeteringPlan {
   readonly passesRefusalOn?: boolean | undefined;
   readonly assumesPrices?: boolean | undefined;
   readonly prices: readonly (OwnPrices & { readonly model: string })[];
+  /** Absent in the plans of release 1.3.0. @compat 1.3.0 data */
+  readonly limits?: { readonly owner: ModelOwner; readonly models: readonly ModelLimits[] };
   /** The LLM requests of the execution and its sub-workflows so far. */
   counts?: RequestCounts;
+}
+
+/** A row of Model Limits. `limits` is undefined if its expressions have returned null. */
+export interface ModelLimits {
+  readonly model: string;
+  readonly limits: RateLimitLimits | undefined;
 }
 
 /** What hints say about LLM requests. `calls`, `cost`, `unpriced` and `estimated` are as in `StoredUsage`. */

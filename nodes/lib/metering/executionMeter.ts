@@ -2,22 +2,19 @@ import {
   type BudgetSettings,
   type LiveToken,
   type OwnPrices,
+  type RateLimitLimits,
   type RedisSettings,
-  withoutModelsPrefix,
 } from '../../../src/internal';
 import { liveTokenOf } from '../executions/deliveryFinder';
 import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';
 import { RequestHints } from './hints';
+import { modelKeyOf } from './measure';
 import { NodeMeter } from './nodeMeter';
 import { digestOf } from './planSignature';
 import { DEFAULTS } from './settings';
 import { type CallTasks, type MeteredContext, tasksOfCall } from './tasksOfCall';
 import { warningView } from './unpricedWarning';
-
-/** Normalises a model name for lookup in the trigger's custom price list. */
-export const priceKeyOf = (model: string): string =>
-  withoutModelsPrefix(model.trim().toLowerCase());
 
 /** Applies Agent Swarm Trigger's metering settings to the nodes of an execution and its sub-workflows. */
 export class ExecutionMeter {
@@ -49,7 +46,10 @@ export class ExecutionMeter {
   }
 
   readonly pricesOf = (model: string): OwnPrices | undefined =>
-    this.plan.prices.find((one) => one.model === priceKeyOf(model));
+    this.plan.prices.find((one) => one.model === modelKeyOf(model));
+
+  readonly limitsOf = (model: string): RateLimitLimits | undefined =>
+    this.plan.limits?.models.find((one) => one.model === modelKeyOf(model))?.limits;
 
   /**
    * Creates the meter for one node's requests.
@@ -58,7 +58,7 @@ export class ExecutionMeter {
    * @throws NodeOperationError if a budget cannot be enforced. The execution is failed as well.
    */
   async open(context: MeteredContext, itemIndex?: number): Promise<NodeMeter> {
-    const { trigger, timeZone, maxMs, maxOutputTokens, reusesResponses } = this.plan;
+    const { trigger, timeZone, maxMs, maxOutputTokens, reusesResponses, limits } = this.plan;
     const tasks = await this.findTasks(context, itemIndex);
     const tenant = tasks.tenant ?? '';
     const index = itemIndex ?? 0;
@@ -67,6 +67,9 @@ export class ExecutionMeter {
       itemIndex: index,
       redis: this.redis,
       queueId: this.queueId,
+      owner: limits?.owner,
+      limitsOf: this.limitsOf,
+      hasNoLimits: limits?.models.length === 0,
       traceparent: this.tasks.find(({ token }) => token.key === tasks.tasks[0]?.key)?.traceparent,
       settings: {
         rateLimit: undefined,

@@ -1,6 +1,6 @@
-import type { ISupplyDataFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { DAY_MS, MINUTE_MS, type ModelOwner, sha256 } from '../../../src/internal';
+import { DAY_MS, fieldsIn, MINUTE_MS, type ModelOwner, sha256 } from '../../../src/internal';
 import { limitsOwnerOf } from '../forms/rateLimitFields';
 import { isTest } from '../n8nInternals/runningExecution/execution';
 import { nodesOfWorkflow } from '../n8nInternals/runningExecution/workflowNodes';
@@ -34,6 +34,22 @@ export function modelOwnerOf(context: ISupplyDataFunctions, maxWaitMs: number): 
       setup: hashOf(setup),
       isTest: inTest,
       keepMs: inTest ? KEEP_TEST_MS + maxWaitMs : KEEP_MS,
+    },
+  };
+}
+
+/** Describes Agent Swarm Trigger as the owner of its Model Limits. */
+export function triggerOwnerOf(context: IExecuteFunctions, trigger: INode): ModelOwner {
+  const { id, name = '' } = context.getWorkflow();
+  return {
+    via: 'model',
+    workflow: { id, name },
+    node: trigger.name,
+    model: {
+      id: hashOf([context.getInstanceId(), id, trigger.id || trigger.name]),
+      setup: hashOf([fieldsIn(trigger.parameters.options).modelLimits]),
+      isTest: false,
+      keepMs: KEEP_MS,
     },
   };
 }

@@ -4,6 +4,7 @@ import {
   describeAssumedPrice,
   nameAtGateway,
   providerOfNode,
+  type RateLimitLimits,
   type TaskData,
   withRedisOf,
 } from '../../../src/internal';
@@ -29,6 +30,8 @@ export interface MeterSource extends MoneySource, LimiterSource, Pick<Meter, 'pa
   readonly context: MeteredContext;
   readonly itemIndex: number;
   readonly settings: GateSettings;
+  /** Looks a model up in the trigger's Model Limits. */
+  readonly limitsOf?: ((model: string) => RateLimitLimits | undefined) | undefined;
   readonly tasks: CallTasks;
   readonly tenants: Tenants;
   readonly reusesResponses: boolean;
@@ -84,7 +87,7 @@ export class NodeMeter implements Meter {
     model: string,
     signal: AbortSignal,
   ): ReturnType<Meter['optionsAt']> {
-    const { context, redis, settings, tenants, traceparent } = this.source;
+    const { context, redis, settings, tenants, traceparent, limitsOf } = this.source;
     const parent = context.getExecutionContext?.()?.parentExecutionId;
     const startedAt = performance.now();
     const wait = { signal, limitMs: settings.maxMs };
@@ -94,7 +97,8 @@ export class NodeMeter implements Meter {
     const isFree = endpoint.isFree || providerOfNode(this.node.type)?.isLocal;
     return {
       rateLimit,
-      initialLimits: settings.limits,
+      // A rate limit that has a name may serve several models, so the limits of one model do not apply to it.
+      initialLimits: settings.limits ?? (settings.rateLimit ? undefined : limitsOf?.(model)),
       maxMs: Math.max(0, settings.maxMs - Math.floor(performance.now() - startedAt)),
       executions: [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : [])),
       learn: `${context.getWorkflow().id ?? ''}:${this.node.name}`,

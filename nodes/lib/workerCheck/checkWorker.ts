@@ -6,6 +6,7 @@ import { kindOf, nodesAfter, runsWith, targetsOf } from '../executions/workflowG
 import { readItemShape } from '../forms/itemShape';
 import { readsOf } from './expressions';
 import { HAZARDS, limitsOf } from './hazards';
+import { findUnusedLimits } from './unusedLimits';
 import { SeenFields } from './seenFields';
 import { type FindEarlier, findMismatches, triggerShape } from './shapes';
 import { partsOf, type Worker, type WorkerPart } from './worker';
@@ -51,7 +52,12 @@ export function checkWorker(
       ...warnings,
     ];
   });
-  const all = [...findUnconnected(worker), ...findLeftLoop(worker), ...inParts];
+  const all = [
+    ...findUnconnected(worker),
+    ...findLeftLoop(worker),
+    ...inParts,
+    ...findUnusedLimits(worker),
+  ];
   return all.toSorted((one, other) => Number(other.isCertain) - Number(one.isCertain));
 }
 

@@ -18,7 +18,7 @@ const HASH_DIGITS = 16;
 /** The settings of this package's nodes that decide when a task runs, but not what it returns. */
 const PACING = new Set([
   ...['prefetch', 'budget', 'retries', 'meterRequests', 'broker', 'tenants', 'deduplication'],
-  ...['rateLimit', 'timeouts', 'storeInput', 'llmRequests', 'prices'],
+  ...['rateLimit', 'timeouts', 'storeInput', 'llmRequests', 'prices', 'modelLimits'],
   ...['ifFull', 'maxWaitMinutes', 'limits'],
 ]);
 

@@ -31,7 +31,8 @@ import type { Booking, Charge, RequestCosts } from './requestCosts';
  */
 
 export interface MeterOptions {
-  readonly beginCall: (options: CallOptions) => Promise<CallResult>;
+  /** Its second argument is `initialLimits`, if the user has entered any. */
+  readonly beginCall: (options: CallOptions, limits?: RateLimitLimits) => Promise<CallResult>;
   readonly costs: Pick<RequestCosts, 'reserve'>;
   readonly rateLimit: string;
   /** The limits with which to create the rate limit if it does not exist yet. */
@@ -287,7 +288,7 @@ export class MeteredRequest {
       this.options;
     const { input, output, maxOutput, model } = this.request;
     let reason: string | undefined;
-    const result = await beginCall({
+    const options: CallOptions = {
       rateLimit,
       ask: {
         input,
@@ -303,7 +304,8 @@ export class MeteredRequest {
       initialLimits: initialLimits ?? {},
       signal,
       onWait: (why: Waits) => (reason = why.kind === 'wait' ? why.constraint : why.kind),
-    });
+    };
+    const result = await beginCall(options, initialLimits);
     if (result.kind !== 'begun') throw new RateLimitRefusal(result);
     if (signal.aborted) {
       await recorded(result.call.notSent());

@@ -14,7 +14,7 @@ export interface LimitsOwner {
   readonly model?: ModelNode;
 }
 
-/** A Rate-Limited Chat Model, whose limits last only as long as it runs with them. */
+/** A Rate-Limited Chat Model or a trigger, whose limits last only as long as it runs with them. */
 export interface ModelNode {
   /** Identifies the node among all workflows and n8n installations. Its test runs have an ID of their own. */
   readonly id: string;

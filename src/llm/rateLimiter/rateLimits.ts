@@ -242,12 +242,21 @@ export class RateLimits {
     limits: RateLimitLimits | undefined,
     owner: ModelOwner,
   ): Promise<void> {
-    const { id, setup } = owner.model;
+    const { id } = owner.model;
     const declared = this.declared.get(name) ?? new Map<string, Declaration>();
     this.declared.set(name, declared.set(id, { limits: limits && JSON.stringify(limits), owner }));
+    await this.endEarlierLimits(owner, name);
+  }
+
+  /**
+   * Ends the limits that a node set before it was edited.
+   *
+   * @param current the rate limit that the node uses now, where its declaration replaces its earlier limits
+   */
+  async endEarlierLimits({ model }: ModelOwner, current?: string): Promise<void> {
     // The check is repeated, because executions that began before the edit can set the old limits again.
-    const check = () => this.endEarlierSetups(owner.model, name);
-    await this.atMostEvery(SETUP_CHECK_INTERVAL_MS, id, check, setup);
+    const check = () => this.endEarlierSetups(model, current);
+    await this.atMostEvery(SETUP_CHECK_INTERVAL_MS, model.id, check, model.setup);
   }
 
   /** Returns who set which limits, oldest first. The last entry applies. */
@@ -413,8 +422,7 @@ export class RateLimits {
     return state !== undefined && (state.paused || state.nextTryMs > 0);
   }
 
-  /** @param current the rate limit that the node uses now, where its declaration replaces its earlier limits */
-  private async endEarlierSetups({ id, setup }: ModelNode, current: string): Promise<void> {
+  private async endEarlierSetups({ id, setup }: ModelNode, current?: string): Promise<void> {
     const key = this.redis.keys.nodeRateLimits(id);
     for (const member of await this.redis.ask((client) => client.smembers(key))) {
       const [earlier, name] = JSON.parse(member) as [setup: string, name: string];

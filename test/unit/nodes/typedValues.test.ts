@@ -29,6 +29,7 @@ const contextOf = (parameters: Values) =>
   ({
     getNode: () => ({ name: 'Node', typeVersion: NEWEST_VERSION, parameters }),
     getTimezone: () => 'UTC',
+    getInstanceId: () => 'instance',
     getWorkflow: () => ({ id: 'w' }),
     getInputData: () => [{ json: {} }],
     getNodeParameter: (path: string, second: unknown, third: unknown) =>
@@ -82,9 +83,14 @@ const READERS: Reader[] = [
   [
     'trigger',
     propertiesOf(triggerForm),
-    (values) => [readTrigger(values), readMeteringPlan(contextOf(values), [{ json: {} }])],
+    (values) => {
+      // The owner of the limits has a hash of them as they were typed.
+      const { limits, ...plan } = readMeteringPlan(contextOf(values), [{ json: {} }]) ?? {};
+      return [readTrigger(values), plan, limits?.models];
+    },
     triggerParameters({
       prices: { models: { model: 'own', input: 1, output: 1 } },
+      modelLimits: { models: { model: 'own', limits: { strict: true } } },
       conversationFrom: 'data.chat',
       rateLimit: 'llm',
     }),

@@ -9,7 +9,7 @@ import { flowContextOf } from '../../n8nInternals/otherExecutions/executionRecor
 import { recordOf, runsIn } from '../../n8nInternals/runData/nodeRuns';
 import { isTool } from '../../n8nInternals/runningExecution/execution';
 import { nodesOfWorkflow } from '../../n8nInternals/runningExecution/workflowNodes';
-import { priceKeyOf } from '../executionMeter';
+import { modelKeyOf } from '../measure';
 import { type BookedRequest, bookedRequests } from './bookedRequests';
 
 /*
@@ -101,7 +101,7 @@ export class ReportOrigin {
    *   them, for example when one request returned several images and each image is reported separately.
    */
   claim(report: CostReport, tasks: readonly LiveToken[]): BookedRequest[] | undefined {
-    const model = report.model && priceKeyOf(report.model);
+    const model = report.model && modelKeyOf(report.model);
     const isOfTasks = ({ paid }: BookedRequest) =>
       !paid?.tasks.length || paid.tasks.some(({ key }) => tasks.some((task) => task.key === key));
     const fitting = this.candidates.filter((one) => isOfTasks(one.request) && fits(one, model));
@@ -211,7 +211,7 @@ const narrower = (one: Reach, other: Reach): Reach =>
 function fits({ request: { paid, kind }, reach }: Candidate, model: string | undefined): boolean {
   if (!paid) return reach === 'any';
   const isUnpriced = paid.used.unpriced > 0;
-  const isNamed = priceKeyOf(paid.model) === model;
+  const isNamed = modelKeyOf(paid.model) === model;
   switch (reach) {
     case 'any':
       return true;

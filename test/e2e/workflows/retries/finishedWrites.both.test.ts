@@ -78,3 +78,13 @@ test.concurrent(
     expect(task.failed_steps).toBeUndefined();
   },
 );
+
+test.concurrent('a refused write is retried at once, without using an attempt', async () => {
+  const trigger = { quickRetries: undefined, initialBackoffSeconds: 600 };
+  expect(await run('quick', mailAndStore(500, 503), { trigger })).toMatchObject({
+    state: 'done',
+    starts: ['Store', 'Store'],
+    failed_attempts: 0,
+    effects: { Mail: 1, Store: 3 },
+  });
+});

@@ -27,6 +27,7 @@ function trigger(fields: Values, typeVersion = 3) {
   return {
     runExecutionData: { executionData: { contextData: {} } },
     getNode: () => ({ name: 'Trigger', typeVersion, parameters }),
+    getInstanceId: () => 'instance',
     getTimezone: () => 'Asia/Tokyo',
     getWorkflow: () => ({ id: 'workflow' }),
     getNodeParameter: (name: string, index: number, otherwise: unknown, raw?: object) =>
@@ -86,7 +87,25 @@ test('model names in Prices are trimmed, lowercased and stripped of a "models/" 
   ]);
 });
 
+const limited = (...rows: [model: string, limits?: object][]) => ({
+  modelLimits: { models: rows.map(([model, limits]) => ({ model, limits })) },
+});
+
+test('Model Limits are read per model, and an edit changes the setup of their owner', () => {
+  const limitsWith = (requestsPerMinute: unknown) =>
+    planWith(limited([' Models/Gemini-1 ', { requestsPerMinute }]))?.limits;
+  expect(limitsWith('1,000')).toMatchObject({
+    models: [{ model: 'gemini-1', limits: { minute: { requests: 1000 } } }],
+    owner: { node: 'Trigger', model: { id: limitsWith(5)?.owner.model.id } },
+  });
+  expect(limitsWith(6)?.owner.model.setup).not.toBe(limitsWith(5)?.owner.model.setup);
+});
+
 test.each([
+  [limited(['', { strict: true }]), 'Model is empty in Model Limits'],
+  [limited(['own', {}]), 'Model Limits has no limit for "own"'],
+  [limited(['own', { requestsPerMinute: 0 }]), 'Requests per Minute'],
+  [limited(['own', { strict: true }], ['Own', { strict: true }]), 'lists "own" twice'],
   [{ budget: { maxCostPerTask: 'a lot' } }, 'Max Cost per Task is not a'],
   [{ maxWaitMinutes: -1 }, 'Max Wait (Minutes) is out of range'],
   [{ prices: { models: [price(' ')] } }, 'Model is empty in Prices'],
@@ -105,6 +124,7 @@ test('publishing accepts expressions in metering fields, which cannot be evaluat
   const parameters = {
     budget: { maxCostPerTask: '={{ limit }}' },
     maxWaitMinutes: '={{ limit }}',
+    ...limited(['own', { requestsPerMinute: '={{ limit }}' }]),
     prices: { models: [price('own', '={{ limit }}')] },
   };
   expect(() => checkMeteringForm(trigger(parameters))).not.toThrow();

@@ -234,6 +234,10 @@ describe('an expression that reads the other shape', () => {
 describe('a setting that is unsafe behind the trigger', () => {
   const sheet = (operation: string, options = {}) =>
     builtIn('Sheet', 'googleSheets', 4.7, { operation, options });
+  const gemini = (value: string) => builtIn('Model', 'noOp', 1, { modelId: { value } });
+  const limitsFor = (model: string) => ({
+    trigger: { modelLimits: { models: [{ model, limits: { strict: true } }] } },
+  });
   const table = (operation: string) => builtIn('Table', 'dataTable', 1, { operation });
   const CONTINUES = { onError: 'continueErrorOutput' } as const;
   const wait = (amount: unknown, unit: string) =>
@@ -259,6 +263,18 @@ describe('a setting that is unsafe behind the trigger', () => {
 
   test.each<[string, NodeDraft, Around, RegExp]>([
     ['an append', sheet('append'), {}, /^"Sheet" .* overwrite.* Minimise API Calls/],
+    [
+      'an append that an automatic Parallel Tasks runs alone',
+      sheet('append'),
+      { trigger: { prefetch: undefined } },
+      /^"Sheet" .* so only one task runs at a time.* Minimise API Calls/,
+    ],
+    [
+      'limits for a model that no node has chosen',
+      gemini('models/gemini-2.5-flash'),
+      limitsFor('gemini-2.5'),
+      /names "gemini-2.5", .* exact name: "gemini-2.5-flash"/,
+    ],
     ['an upsert', sheet('appendOrUpdate'), {}, /^"Sheet" .* overwrite/],
     [
       'an append in a sub-workflow',
@@ -312,6 +328,8 @@ describe('a setting that is unsafe behind the trigger', () => {
   });
 
   test.each<[string, NodeDraft, Around]>([
+    ['limits for the chosen model', gemini('models/gemini-2.5'), limitsFor('Gemini-2.5')],
+    ['limits for a model that an expression chooses', gemini('={{ 1 }}'), limitsFor('gemini')],
     ["Google's own append", sheet('append', { useAppend: true }), {}],
     ['an append of one task at a time', sheet('append'), { trigger: { prefetch: 1 } }],
     ['an update', sheet('update'), {}],
