@@ -23,7 +23,7 @@ import { NEWEST_VERSION } from '../../test/support/nodes/nodeVersions';
  * threads, so the main thread is also reported separately.
  */
 
-const TARGET = 0.03;
+const TARGET = 0.05;
 const TASKS_PER_TURN = 5;
 const PREFETCH = 5;
 const REQUESTS_PER_TASK = 2;

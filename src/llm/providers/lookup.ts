@@ -1,3 +1,4 @@
+import { memoize, setNewest } from '../../base/core/maps';
 import { urlIn } from '../../base/core/values/urls';
 import type { Provider } from './provider';
 import { PROVIDERS } from './table';
@@ -21,8 +22,16 @@ export const hostOf = (address = ''): string => (address && urlIn(address)?.host
 export const providerNamed = (name: string): Provider | undefined =>
   PROVIDERS.find((one) => one.name === name);
 
-export const providerAtHost = (hostname: string): Provider | undefined =>
-  PROVIDERS.find((one) => isHostIn(one.hosts, hostname) || isHostIn(one.otherHosts, hostname));
+const MAX_KNOWN_HOSTS = 200;
+const atHosts = new Map<string, Provider | undefined>();
+
+/** Cached, because each LLM request asks several times. */
+export function providerAtHost(hostname: string): Provider | undefined {
+  if (atHosts.has(hostname)) return atHosts.get(hostname);
+  const has = (one: Provider) =>
+    isHostIn(one.hosts, hostname) || isHostIn(one.otherHosts, hostname);
+  return setNewest(atHosts, hostname, PROVIDERS.find(has), MAX_KNOWN_HOSTS);
+}
 
 export const providerOfCredential = (type: string): Provider | undefined =>
   PROVIDERS.find((one) => one.credentials?.includes(type));
@@ -36,10 +45,13 @@ const withoutTool = (type: string) => type.replace(/Tool$/, '');
 export const isMeteredNode = (type: string): boolean =>
   PROVIDERS.some((one) => one.meteredNodes?.includes(withoutTool(type)));
 
-export const providerOfNode = (type: string): Provider | undefined =>
-  PROVIDERS.find(({ meteredNodes = [], nodes = [] }) =>
+const providersOfNode = memoize((type: string) =>
+  PROVIDERS.filter(({ meteredNodes = [], nodes = [] }) =>
     [...meteredNodes, ...nodes].includes(withoutTool(type)),
-  );
+  ),
+);
+
+export const providerOfNode = (type: string): Provider | undefined => providersOfNode(type)[0];
 
 /** The provider name for requests of OpenAI's client. Never returns the URL itself, because it may be private. */
 export function compatibleNameAt(baseUrl: string | undefined): string {

@@ -1,4 +1,4 @@
-import { COMPATIBLE, fieldsIn, providerNamed, providerOfNode } from '../../../../src/internal';
+import { COMPATIBLE, fieldsIn, memoize, providerNamed, providerOfNode } from '../../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../langchain/interceptModel';
 import { addCallback } from '../../langchain/modelCallbacks';
 import {
@@ -45,14 +45,15 @@ export function meterModel(
   // that its prices also apply behind a proxy.
   const router = nodeTypes.map((type) => providerOfNode(type)?.router).find(Boolean);
   const provider = providerOf(model);
+  const isIdentified = hasIdentity(model);
   const endpoint: MeteredEndpoint = {
     provider,
     isFree:
       providerNamed(provider)?.isLocal ?? nodeTypes.some((type) => providerOfNode(type)?.isLocal),
     address: router?.address ?? baseUrlOf(model),
-    isIdentified: hasIdentity(model),
-    rateLimitOf: (modelName) => limitNameOf(model, modelName),
-    gateway: gatewayOf(model),
+    isIdentified,
+    rateLimitOf: memoize((modelName: string) => limitNameOf(model, modelName, provider)),
+    gateway: gatewayOf(model, provider),
   };
   const calls = new ChatCalls(meter, {
     model: model as object,
@@ -80,7 +81,7 @@ export function meterModel(
   });
   if (!gateOwnRetries(model, calls)) reportMissing(context, 'model_retries');
   if (!canIntercept(model)) reportMissing(context, 'model_methods');
-  if (!hasIdentity(model)) reportMissing(context, 'model_identity');
+  if (!isIdentified) reportMissing(context, 'model_identity');
   return () => calls.close();
 }
 
