@@ -75,15 +75,17 @@ test('stays at 10 for a model that reports no limit, and grows once Model Limits
     const entries = await world.rateLimits.owners(name);
     return entries.map(({ limits, owner }) => [limits.minute.requests, owner?.node]);
   };
-  const models = [{ model: ' Models/Silent-1', limits: { requestsPerMinute: 5000 } }];
+  const publishOptions = (options: object) =>
+    editAndPublish(world, flow.id, 'Trigger', { options: { itemShape: 'task', ...options } });
+  const models = [{ model: ' Models/Mock-Silent-1', limits: { requestsPerMinute: 5000 } }];
   await editAndPublish(world, flow.id, 'Held', second.node.parameters);
-  await editAndPublish(world, flow.id, 'Trigger', { options: { modelLimits: { models } } });
+  await publishOptions({ modelLimits: { models } });
   await sendAll(flow, 20, 'limited');
   await eventually(() => expect(second.seen.now).toBe(20));
   await second.finish(20);
   expect(await ownersOf()).toEqual([[5000, 'Trigger']]);
 
-  await editAndPublish(world, flow.id, 'Trigger', { options: {} });
+  await publishOptions({});
   await flow.run('unlimited');
   expect(await ownersOf()).toEqual([]);
 });
@@ -94,7 +96,7 @@ test.each([
   ['a Rate-Limited Chat Model', (made: Flow) => chain(made, { vendor: 'gemini', isLimited: true })],
 ])('Model Limits holds back the requests of %s', async (what, build) => {
   const queue = `limits-${what.length}`;
-  const models = [{ model: `${queue}-1`, limits: { requestsPerDay: 2 } }];
+  const models = [{ model: `mock-${queue}-1`, limits: { requestsPerDay: 2 } }];
   const trigger = { ...AUTOMATIC, modelLimits: { models } };
   const flow = await worker(queue, build, { trigger });
   await sendAll(flow, 3);
