@@ -62,7 +62,7 @@ import { readOwnVersion } from '../lib/workerCheck/workerVersion';
 import { redisOfExecution } from './executionRedis';
 import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
-import { DEFAULTS } from './options';
+import { DEFAULTS } from './defaults';
 import { readRepeatable, readRetryFrom, waitsForTools } from './stepOptions';
 import { ArrivingFiles, withTaskFiles } from './taskFiles';
 

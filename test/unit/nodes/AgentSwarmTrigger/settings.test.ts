@@ -9,7 +9,8 @@ import {
 } from 'n8n-workflow';
 
 import { triggerDescription } from '../../../../nodes/AgentSwarmTrigger/description';
-import { consumerOptions, DEFAULTS } from '../../../../nodes/AgentSwarmTrigger/options';
+import { DEFAULTS } from '../../../../nodes/AgentSwarmTrigger/defaults';
+import { consumerOptions } from '../../../../nodes/AgentSwarmTrigger/options';
 import {
   readConsumerSettings,
   readStoreInput,
