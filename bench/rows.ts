@@ -39,7 +39,9 @@ const PING_EVERY_MS = 50;
 /** A row of ten columns, each with a text of its own. n8n stores a repeated text only once. */
 const rowAt = (id: number) => ({
   id,
-  ...Object.fromEntries([...'abcdefghi'].map((name) => [name, `${name}${id} `.padEnd(215, name)])),
+  ...Object.fromEntries(
+    'a b c d e f g h i'.split(' ').map((name) => [name, `${name}${id} `.padEnd(215, name)]),
+  ),
 });
 
 const setUp = (rows: number) =>
@@ -58,7 +60,7 @@ async function startWorker(world: OwnSwarmWorld): Promise<() => Promise<void>> {
     const { broker } = settingsFor({ rabbit: world.broker, redisServer: world.redisServer });
     const host = workerOf(world, ({ id }) => ({
       id: id ?? null,
-      text: `${id} `.padEnd(2000, 'x'),
+      text: `${JSON.stringify(id)} `.padEnd(2000, 'x'),
     }));
     const options = { queue: QUEUE, prefetch: 100 };
     const servers = { broker, redis: world.redis };

@@ -23,7 +23,7 @@ const CAUSES: Record<Bottleneck['kind'], (name?: string) => readonly [string, st
     name === undefined
       ? ['No metered LLM request shows how much more would fit.', `For more, ${ENTER_NUMBER}.`]
       : [
-          `${modelOf(name)} reports no rate limit.`,
+          `The provider of ${modelOf(name)} reports no rate limit.`,
           `Enter its limits under Options > Model Limits in the trigger, or ${ENTER_NUMBER}.`,
         ],
   slots: (name) => [

@@ -56,7 +56,10 @@ export class RetrialSimulation extends Simulation {
   }
 }
 
-const own = (simulation: Simulation) => simulation as RetrialSimulation;
+function own(simulation: Simulation): RetrialSimulation {
+  if (simulation instanceof RetrialSimulation) return simulation;
+  throw new Error('This event needs a RetrialSimulation');
+}
 
 const failAtWrite = event(
   'fail at a write',
