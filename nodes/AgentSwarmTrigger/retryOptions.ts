@@ -1,6 +1,6 @@
 import { HOUR_MS, MINUTE_MS } from '../../src/internal';
 import { field, shownIf } from '../lib/forms/fields';
-import { defaultsOf, RETRY_FROM_DEFAULTS, since } from '../lib/forms/versions';
+import { defaultsOf, RETRY_FROM_DEFAULTS } from '../lib/forms/versions';
 import { DEFAULTS } from './defaults';
 
 export const retryFields = {
