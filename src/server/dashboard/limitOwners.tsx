@@ -124,8 +124,8 @@ export function removeLimitsRoutes(app: App, dashboard: Dashboard): void {
             pause, a block and the limits that the provider reports are kept.
           </p>
           <p>
-            A Rate-Limited Chat Model or a trigger that still has limits sets them again with its
-            next request. So does Rate Limit: Create or Update when it runs again.
+            A node that still has Limits or Model Limits sets them again with its next request. So
+            does Rate Limit: Create or Update when it runs again.
           </p>
           <div class="row">
             <button class="button danger">Remove limits</button>

@@ -78,7 +78,11 @@ describe('the Rate Limit resource', () => {
     async (rateHeaders) => {
       const plan = { trigger: 'Trigger', timeZone: 'UTC', maxMs: 1000, reusesResponses: false };
       const meter = new ExecutionMeter({ ...plan, tasks: [], prices: [] }, world.redis);
-      const provider = await startProvider({ requestsPerMinute: 10_000, rateHeaders });
+      const provider = await startProvider({
+        requestsPerMinute: 10_000,
+        countsAs: 'openai',
+        rateHeaders,
+      });
       providers.push(provider);
       const uri = `${provider.url}/chat/completions`;
       const body = JSON.stringify({ model: 'gpt-5', messages: [{ role: 'user', content: 'Hi' }] });

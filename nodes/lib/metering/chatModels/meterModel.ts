@@ -1,4 +1,10 @@
-import { COMPATIBLE, fieldsIn, memoize, providerNamed, providerOfNode } from '../../../../src/internal';
+import {
+  COMPATIBLE,
+  fieldsIn,
+  memoize,
+  providerNamed,
+  providerOfNode,
+} from '../../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../langchain/interceptModel';
 import { addCallback } from '../../langchain/modelCallbacks';
 import {

@@ -5,7 +5,7 @@ import type {
   ITaskData,
 } from 'n8n-workflow';
 
-import { memoize, type WaitingExecution } from '../../../../src/internal';
+import type { WaitingExecution } from '../../../../src/internal';
 import { undeclared } from '../access/context';
 import { safely } from '../access/safely';
 
@@ -117,8 +117,9 @@ export function outputOf(proxy: DataProxy, name: string): NodeOutput | undefined
     // data.
     const node = (proxy.$ as (name: string, whole: boolean) => ProxyNode)(name, true);
     // Each read of this property makes n8n evaluate the expression for the current node's outputs, which takes 1 ms.
-    const readMethod = memoize(() => node.pairedItem);
-    return { all: node.all(), paired: (index) => safely(() => readMethod()(index)) };
+    let method: ProxyNode['pairedItem'] | undefined;
+    const paired = (index: number) => safely(() => (method ??= node.pairedItem)(index));
+    return { all: node.all(), paired };
   });
 }
 
