@@ -203,6 +203,17 @@ describe('agent-swarm doctor', () => {
     );
   });
 
+  it("does not compare an automatic prefetch with the workers' concurrency", async () => {
+    world = await newWorld();
+    await world.consume({ prefetch: 99, isPrefetchAutomatic: true });
+    const folder = await temporaryFolder('env');
+    const file = join(folder.path, 'n8n.env');
+    await writeFile(file, 'EXECUTIONS_MODE=queue');
+    const { of } = await examined({ world, flags: ['--n8n-env', file, '--workers', '1'] });
+    await folder.remove();
+    expect([of('unverified_packages').length, of('prefetch')]).toEqual([1, []]);
+  });
+
   it("without n8n's variables, suggests a command that needs no installation path", async () => {
     world = await newWorld();
     const { of } = await examined({ world });
