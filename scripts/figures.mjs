@@ -17,20 +17,25 @@ const BENCHES = [
   'stop',
   'cancel',
   'budget',
-  'list',
+  'rows',
   'files',
   'page',
   'steps',
 ];
 const ENGINE = ['bench', 'engine', '--messages', '20000', '--rounds', '9'];
+const LIST = ['bench', 'list', '--scenario'];
 const CHAOS = ['chaos', '--tasks', '390', '--short'];
 
 /**
- * The npm script and arguments behind each file in docs/figures. The measurements run sequentially for about 100 minutes,
+ * The npm script and arguments behind each file in docs/figures. The measurements run sequentially for about six hours,
  * and need an otherwise idle machine.
  */
 const COMMANDS = {
   ...Object.fromEntries(BENCHES.map((name) => [name, ['bench', name]])),
+  list: [...LIST, 'faults'],
+  listTypical: [...LIST, 'typical'],
+  listTight: [...LIST, 'tight'],
+  listInstant: [...LIST, 'instant'],
   host: ['bench', 'host', '--messages', '700', '--batched', '7000', '--rounds', '9'],
   engine: ENGINE,
   engineData: [...ENGINE, '--data', '500'],

@@ -14,6 +14,7 @@ const README = '../README.md';
 const sections = (all: AllMeasured): Section[] => [
   faults(all.chaos.result, all.chaosBuiltin.result),
   features.listJob(all.list.result),
+  features.longLists(all.rows.result),
   features.files(all.files.result),
   throughput.emptyWorkflow(all.host.result),
   throughput.agentsInBatches(all.agents.result),

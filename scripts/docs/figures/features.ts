@@ -14,6 +14,26 @@ export const conversations = ({
   ],
 });
 
+export const longLists = ({ lists, misses }: Results['rows']): Section => ({
+  title: 'Long lists',
+  sources: ['rows'],
+  paragraphs: [
+    "Run in Parallel sends rows of 2 KB, and gets results of 2 KB back, in regular mode. The worker is the engine without n8n, so the CPU time is that of the list alone. The stall is n8n's slowest answer to a health check, and includes n8n's own saving of the execution. Another trigger runs a task all the time, and must keep its connection and its lease.",
+    table(
+      ['Rows', 'Returned', 'CPU time', 'Longest stall', 'Peak memory of n8n', 'Redis'],
+      ...lists.map((list) => [
+        list.rows,
+        list.rows_back,
+        `${list.cpu_seconds} s`,
+        `${formatted(list.longest_stall_ms)} ms`,
+        `${formatted(list.peak_memory_mb)} MB`,
+        `${list.redis_mb} MB`,
+      ]),
+    ),
+    ...missedTargets(misses),
+  ],
+});
+
 export const files = ({ settings, single, queue }: Results['files']): Section => ({
   title: 'A list of files',
   sources: ['files'],

@@ -148,6 +148,12 @@ export interface Results {
     ours: Figures<'mails_repeated_otherwise'>;
     misses: string[];
   };
+  rows: Figures<'cpu_growth'> & {
+    lists: Figures<
+      'rows' | 'rows_back' | 'cpu_seconds' | 'longest_stall_ms' | 'peak_memory_mb' | 'redis_mb'
+    >[];
+    misses: string[];
+  };
   files: Record<
     'single' | 'queue',
     Figures<'files' | 'intact' | 'seconds' | 'peak_memory_mb' | 'copies_after_results'>[]
