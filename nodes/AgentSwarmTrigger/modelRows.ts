@@ -13,7 +13,7 @@ export const rowsOf = (list: unknown): Fields[] =>
 const hasNoExpression = (row: Fields): boolean =>
   Object.keys(withoutExpressions(row)).length === Object.keys(row).length;
 
-/** Returns the rows that can be checked before an execution. */
+/** Returns the rows without expressions. Only these can be validated when the workflow is published. */
 export const fixedRowsOf = (list: unknown): Fields[] =>
   rowsOf(list).filter((row) => hasNoExpression(row) && hasNoExpression(fieldsIn(row.limits)));
 

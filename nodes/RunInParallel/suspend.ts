@@ -25,7 +25,7 @@ import type { Plan, SentGroup } from './types';
  */
 interface Suspension {
   readonly group: string;
-  /** A retry has another ID. Release 1.3.0 stored none. @compat 1.3.0 data */
+  /** The ID of the suspended execution, which tells it from a manual retry of it. Absent in 1.3.0. @compat 1.3.0 data */
   readonly execution?: string;
   readonly wakeAt: number;
   readonly deadline: number;

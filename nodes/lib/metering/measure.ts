@@ -30,8 +30,8 @@ export function charsOf(part: unknown, charsPerToken: number): number {
 }
 
 /**
- * Returns how many characters of English text take as many tokens as this UTF-16 code unit. Each weight lies between what
- * the encodings o200k_base and cl100k_base need for translated software messages.
+ * Returns how many characters of English text take as many tokens as this UTF-16 code unit. The weights are rough
+ * values from the encodings o200k_base and cl100k_base, applied to translated software messages.
  */
 function weightOf(code: number): number {
   if (code < 0x80) return 1;

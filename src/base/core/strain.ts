@@ -6,7 +6,7 @@ import { getHeapStatistics } from 'node:v8';
 export type Strain = 'busy' | 'cpu' | 'memory';
 
 const RESOLUTION_MS = 50;
-/** The least time that a reading covers. */
+/** `readStrain` reuses its result for this long, so that frequent callers do not measure too short an interval. */
 const READING_MS = 1000;
 /** From this mean delay of the event loop on, the editor and webhooks feel slow. */
 const MAX_DELAY_MS = 200;

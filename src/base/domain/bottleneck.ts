@@ -39,7 +39,7 @@ export interface HostSlots {
 
 /** What the host and its workflow allow. */
 export interface HostBounds {
-  /** Absent if the host has no limit, or if only its workers know it. */
+  /** n8n's concurrency limit in regular mode, if it has one. In queue mode, the workers send theirs as a signal. */
   readonly slots?: HostSlots | undefined;
   /** The node whose writes would overwrite each other in parallel tasks. */
   readonly overwrites?: string | undefined;

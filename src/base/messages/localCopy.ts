@@ -9,7 +9,7 @@ import { withRelease } from './release';
  * acked or requeued, and can be dropped at any point.
  */
 
-/** The epoch of no channel. */
+/** Marks the delivery tag of a local copy. No RabbitMQ channel has this epoch. */
 const LOCAL_EPOCH = -2;
 
 export const isLocalCopy = ({ tag }: Delivery): boolean => tag.epoch === LOCAL_EPOCH;

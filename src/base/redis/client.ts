@@ -199,7 +199,10 @@ export class RedisClient {
   }
 }
 
-/** A write to a socket costs more CPU time than most commands do. A Cluster has no single socket. */
+/**
+ * Buffers the client's commands until the end of this event loop turn, so that they share one write to the socket. Does
+ * nothing for Redis Cluster, which has a socket for each node.
+ */
 function corkUntilNextTurn(client: RedisConnection): void {
   if (!(client instanceof Redis) || client.stream.writableCorked) return;
   const { stream } = client;

@@ -31,7 +31,7 @@ import type { Booking, Charge, RequestCosts } from './requestCosts';
  */
 
 export interface MeterOptions {
-  /** Its second argument is `initialLimits`, if the user has entered any. */
+  /** Reserves capacity. `limits` are those that the user has entered for the request's model, if any. */
   readonly beginCall: (options: CallOptions, limits?: RateLimitLimits) => Promise<CallResult>;
   readonly costs: Pick<RequestCosts, 'reserve'>;
   readonly rateLimit: string;

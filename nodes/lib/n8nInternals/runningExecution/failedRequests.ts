@@ -64,7 +64,7 @@ export class FailedRequests {
   }
 }
 
-/** The helpers differ in where their errors have the status. */
+/** Returns the values of all fields in which one of n8n's request helpers may put an error's HTTP status. */
 function statusesIn(error: unknown): number[] {
   const { statusCode, status, httpCode, response } = fieldsIn(error);
   return [statusCode, status, httpCode, fieldsIn(response).status].map(Number);

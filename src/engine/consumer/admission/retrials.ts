@@ -41,7 +41,7 @@ export class Retrials {
     this.options.requestJob();
   }
 
-  /** Whether a delivery is the retry of a candidate, or its local copy. */
+  /** Whether this message is one of the retries that were passed to `offer`, either from RabbitMQ or as a local copy. */
   includes({ key, messageId }: Task): boolean {
     return this.candidates.get(key)?.retry.id === messageId;
   }

@@ -14,6 +14,7 @@ const NAMES_AGE_MS = 30_000;
  */
 const FEW_WAIT = 0.1;
 const MANY_WAIT = 0.25;
+/** How long a rate limit is reported as the bottleneck after requests have last waited for it. */
 const THROTTLED_MS = 15_000;
 const GROWTH = 1.5;
 const SHRINKAGE = 0.8;
@@ -132,7 +133,7 @@ export class AutoPrefetch {
   get bottleneck(): Bottleneck | undefined {
     const { ceiling, target, throttled } = this;
     if (this.options.isOutage()) return undefined;
-    // The prefetch swings around what a rate limit allows, so that cause outlasts the waits.
+    // The waits come and go as the prefetch rises and falls, so without this delay the report would flicker.
     if (throttled && performance.now() - throttled.at < THROTTLED_MS)
       return { kind: 'rate_limit', name: throttled.name, prefetch: target };
     return target >= ceiling.prefetch ? ceiling : undefined;

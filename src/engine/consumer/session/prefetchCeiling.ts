@@ -22,8 +22,9 @@ const HOST_LIMIT_MS = 2000;
 
 /**
  * How the ceiling answers each kind of pressure: it falls no lower than `floor`, rises by one every `RISE_MS`, and is
- * lifted after `holdMs` without that pressure. A service usually counts requests per minute. Another workflow may be what
- * slows n8n, and a budget hands itself out, so neither gets the queue down to one task.
+ * lifted after `holdMs` without that pressure. Refusals are held for a minute, because most quotas are per minute. The
+ * floor for `cpu` is above 1 because another workflow may be the cause, and that for `budget` because the budget already
+ * limits the requests.
  */
 const ANSWERS = {
   refusals: { floor: 1, holdMs: 60_000 },
@@ -102,7 +103,7 @@ export class PrefetchCeiling {
       this.bounds = await withTimeout(HOST_LIMIT_MS, reading, late).catch(() => this.bounds);
   }
 
-  /** Forgets what has aged. */
+  /** Lifts the cuts whose `holdMs` has passed, and forgets the rate limits that are no longer in use. */
   expire({ inFlight }: Pick<Usage, 'inFlight'>): void {
     const now = performance.now();
     if (inFlight === 0) this.saturation = undefined;

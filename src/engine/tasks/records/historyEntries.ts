@@ -32,7 +32,7 @@ export interface HistoryEntry extends Attempt {
   readonly login?: RejectedLogin | undefined;
   readonly obstacle?: Obstacle | undefined;
   readonly asked?: true | undefined;
-  /** Whether a quick retry follows. */
+  /** Set if this failure was retried within seconds, without using an attempt. See `settlement/quickRetries.ts`. */
   readonly quick?: true | undefined;
   readonly start?: StartingPoint | undefined;
   readonly run?: RunMark | undefined;
