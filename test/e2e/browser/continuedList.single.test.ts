@@ -79,6 +79,8 @@ test('a list is stopped in the editor, downloaded, continued, and stopped with i
       .getAttribute('href');
     await dashboard.goto(link ?? '');
     await dashboard.getByLabel('Totals').getByText(`${done} of 12 tasks done`).waitFor();
+    // The next two tasks may still be starting. An interruption would then abort fewer than two requests.
+    await eventuallyWithBackoff(() => expect(arrived).toBe(allowed + 2));
   };
 
   await page.goto(`/workflow/${saved.id}`);
@@ -109,7 +111,9 @@ test('a list is stopped in the editor, downloaded, continued, and stopped with i
   await dashboard.getByText('Resumed', { exact: true }).waitFor();
   await picture(dashboard, 'list-stopped');
   // Two aborted requests count like the three that have ended, and not with their limit of 4,000 tokens.
-  await dashboard.getByText(/^5 requests · \d+ tokens/).waitFor();
+  await eventuallyWithBackoff(async () =>
+    expect(await dashboard.getByLabel('Totals').innerText()).toMatch(/^5 requests · \d+ tokens/m),
+  );
   expect((await table.read()).filter(({ summary }) => summary)).toHaveLength(7);
 
   await execute(Infinity);
@@ -119,7 +123,7 @@ test('a list is stopped in the editor, downloaded, continued, and stopped with i
     ),
   );
   // Each of the two interruptions has aborted the two requests that were in flight.
-  expect(arrived).toBeLessThanOrEqual(ROWS.length + 4);
+  expect(arrived).toBe(ROWS.length + 4);
   expect(errors).toEqual([]);
 });
 
