@@ -141,7 +141,7 @@ export function readMeteringPlan(
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
     prices: readModelPrices(rowsOf(read('options.prices', {}))),
     limits: {
-      owner: triggerOwnerOf(context, node),
+      owner: triggerOwnerOf(context),
       models: readModelLimits(rowsOf(read('options.modelLimits', {}))),
     },
   };

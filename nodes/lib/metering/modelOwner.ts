@@ -1,4 +1,4 @@
-import type { IExecuteFunctions, INode, ISupplyDataFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
 import { DAY_MS, fieldsIn, MINUTE_MS, type ModelOwner, sha256 } from '../../../src/internal';
 import { limitsOwnerOf } from '../forms/rateLimitFields';
@@ -39,14 +39,13 @@ export function modelOwnerOf(context: ISupplyDataFunctions, maxWaitMs: number): 
 }
 
 /** Describes Agent Swarm Trigger as the owner of its Model Limits. */
-export function triggerOwnerOf(context: IExecuteFunctions, trigger: INode): ModelOwner {
-  const { id, name = '' } = context.getWorkflow();
+export function triggerOwnerOf(context: IExecuteFunctions): ModelOwner {
+  const owner = limitsOwnerOf(context, 'model');
+  const trigger = context.getNode();
   return {
-    via: 'model',
-    workflow: { id, name },
-    node: trigger.name,
+    ...owner,
     model: {
-      id: hashOf([context.getInstanceId(), id, trigger.id || trigger.name]),
+      id: hashOf([context.getInstanceId(), owner.workflow.id, trigger.id || trigger.name]),
       setup: hashOf([fieldsIn(trigger.parameters.options).modelLimits]),
       isTest: false,
       keepMs: KEEP_MS,
