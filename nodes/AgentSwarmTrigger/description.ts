@@ -18,8 +18,16 @@ export const queueForm = {
   },
   prefetch: field.number(
     'Parallel Tasks (Prefetch)',
-    "Maximum number of concurrent tasks. If empty, it follows the provider's rate limit and what n8n and other services can take, up to 99.",
-    { min: 1, max: 2000, placeholder: 'Automatic', ...defaultsOf('prefetch') },
+    'Maximum number of concurrent tasks. In queue mode, keep it within the total concurrency of your workers.',
+    {
+      min: 1,
+      max: 2000,
+      ...defaultsOf('prefetch', {
+        description:
+          "Maximum number of concurrent tasks. If empty, it follows the provider's rate limit and what n8n and other services can take, up to 99.",
+        placeholder: 'Automatic',
+      }),
+    },
   ),
   ...messageFields,
   messageFormat: movedToOptions(messageFields.messageFormat),

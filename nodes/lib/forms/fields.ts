@@ -4,7 +4,7 @@ import type { z } from 'zod/v4';
 import { readFlag, readSettings } from '../../../src/internal';
 import { type FieldLabels, withLabel } from './errors';
 import { type Parameters, type Read, readNumberField, toMs } from './parameters';
-import { before, between, type Difference, since } from './versions';
+import { before, between, type Difference, type NewWording, since } from './versions';
 
 /**
  * A form field definition. `holds` does not exist at run time; it only carries the type of the value that `readFields`
@@ -43,6 +43,7 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
 interface NewDefault {
   readonly since: Difference;
   readonly value: INodeProperties['default'];
+  readonly wording?: NewWording | undefined;
 }
 
 /** An n8n node property, plus this package's metadata for building and reading forms. */
@@ -102,7 +103,10 @@ export function splitByVersion({
   if (changes.length === 0) return [field];
   return [undefined, ...changes].map((change, at) => {
     const versions = between(change ? change.since : addedIn, changes[at]?.since);
-    return shownIf(versions, change ? { ...field, default: change.value } : field);
+    return shownIf(versions, {
+      ...field,
+      ...(change && { ...change.wording, default: change.value }),
+    });
   });
 }
 

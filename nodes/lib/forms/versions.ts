@@ -1,4 +1,4 @@
-import type { IDisplayOptions, INode } from 'n8n-workflow';
+import type { IDisplayOptions, INode, INodeProperties } from 'n8n-workflow';
 
 import { memoize } from '../../../src/internal';
 
@@ -219,10 +219,16 @@ export function defaultOf<O extends ChangedOption>(
   return NEW_DEFAULTS[option][behaviourOf(node).hasNewDefaults ? 'now' : 'earlier'];
 }
 
+/** The texts of a field that describe its new default. */
+export type NewWording = Pick<INodeProperties, 'description' | 'placeholder'>;
+
 /** The defaults of an option, as properties of its field. */
-export function defaultsOf(option: ChangedOption) {
+export function defaultsOf(option: ChangedOption, wording?: NewWording) {
   const { earlier, now }: ChangedDefault = NEW_DEFAULTS[option];
-  return { default: earlier, newDefault: { since: 'hasNewDefaults', value: now } } as const;
+  return {
+    default: earlier,
+    newDefault: { since: 'hasNewDefaults', value: now, wording },
+  } as const;
 }
 
 /** The default of Retry From, which has changed twice. */

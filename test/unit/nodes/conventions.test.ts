@@ -169,3 +169,16 @@ describe('a new node shows only these main fields', () => {
     expect(open(name, given).parameters).toMatchObject(given);
   });
 });
+
+test.each([1, 2, 2.1, 3, 4, 5])(
+  'in version %s, Parallel Tasks calls an empty field automatic only if it is',
+  (typeVersion) => {
+    const fields = flattenFields(
+      fieldsIn(typeVersion, descriptionOf('agentSwarmTrigger').properties),
+    );
+    const { description, placeholder } = fields.find(({ name }) => name === 'prefetch')!;
+    expect([placeholder === 'Automatic', description?.includes('If empty')]).toEqual(
+      typeVersion < 5 ? [false, false] : [true, true],
+    );
+  },
+);
