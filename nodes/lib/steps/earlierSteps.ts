@@ -14,6 +14,7 @@ import {
 } from '../../../src/internal';
 import { deliveryOf, liveTokenOf, liveTokensIn, startTasksOf } from '../executions/deliveryFinder';
 import { digestsIn } from '../executions/runDigests';
+import { safely } from '../n8nInternals/access/safely';
 import { canLookUpExecutions } from '../n8nInternals/checks';
 import { callerIn, flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 import { readEndedExecution } from '../n8nInternals/otherExecutions/savedExecution';
@@ -131,13 +132,16 @@ async function readSavedAttempt(
   const record = await readEndedExecution(context, execution, !cutOffBy).catch(() => undefined);
   if (!record?.resultData?.runData) return 'no_record';
   const items = startTasksOf(callerIn('', record));
+  // n8n overwrites the record of a killed worker's execution with one that lacks even the start items.
+  if (items.length === 0) return 'no_record';
   const delivery = deliveryOf(items[0]?.json) ?? '';
-  const token = liveTokenOf(delivery);
+  const token = safely(() => liveTokenOf(delivery));
+  if (!token) return 'other_task';
   if (liveTokensIn(items).length > 1) return 'batch';
   // An execution ID proves nothing: another installation, or a restored database, uses the same IDs. A fencing token is
   // a time in microseconds.
   const isOwn =
-    token?.queueId === own.queueId &&
+    token.queueId === own.queueId &&
     token.key === own.key &&
     token.fence >= 1000 * leasedAt &&
     token.fence < own.fence;
