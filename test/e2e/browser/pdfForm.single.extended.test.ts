@@ -74,12 +74,14 @@ test('a form takes PDFs, and returns a summary of each or the reason why it has 
   await page.getByRole('button', { name: 'Got it' }).click();
   await page.keyboard.press('Escape');
   const broken = { ...pdf('broken.pdf', ''), buffer: Buffer.from('not a PDF') };
+  // The editor shows this message for a few seconds only, so it may be gone when the download has been read.
+  const succeeded = page.getByText('Workflow executed successfully').waitFor();
   expect(await submit(pdf('März.pdf', 'rent'), broken, pdf('b.pdf', 'tax'))).toEqual({
     'März.pdf.txt': 'About rent',
     'b.pdf.txt': 'About tax',
     'broken.pdf.error.txt': expect.stringContaining('Invalid PDF'),
   });
-  await page.getByText('Workflow executed successfully').waitFor();
+  await succeeded;
   await openNode(page, 'Run in Parallel');
   await output(page).getByText('b.pdf.txt').first().waitFor();
   await closeForm(page);

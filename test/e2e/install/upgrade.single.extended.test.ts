@@ -60,9 +60,9 @@ afterEach(() => world?.stop());
 
 const queue = (value: string) => ({ __rl: true, mode: 'name', value });
 
-/** Builds a trigger as the last release saves it. That release has no Output option. */
+/** Builds a trigger as the last release saves it. That release has neither Output nor Quick Retries. */
 const releasedTrigger = (node: ReturnType<typeof nodesOf>, name: string, form: object) =>
-  atVersion(node.trigger(name, { ...ROWS, ...form }), 4);
+  atVersion(node.trigger(name, { ...ROWS, quickRetries: undefined, ...form }), 4);
 
 /** An upgrade from each release that has Run in Parallel, and a rollback, each with the release's newest node version. */
 const CHANGES = [

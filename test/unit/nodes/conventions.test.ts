@@ -176,8 +176,8 @@ test.each([1, 2, 2.1, 3, 4, 5])(
     const fields = flattenFields(
       fieldsIn(typeVersion, descriptionOf('agentSwarmTrigger').properties),
     );
-    const { description, placeholder } = fields.find(({ name }) => name === 'prefetch')!;
-    expect([placeholder === 'Automatic', description?.includes('If empty')]).toEqual(
+    const field = fields.find(({ name }) => name === 'prefetch');
+    expect([field?.placeholder === 'Automatic', field?.description?.includes('If empty')]).toEqual(
       typeVersion < 5 ? [false, false] : [true, true],
     );
   },
