@@ -73,7 +73,7 @@ export const SCENARIOS = {
     loopSample: 30,
     tuning: {
       tuned_batches: { size: 30, pacing: { kind: 'bucket', burst: 60 } },
-      sub_workflows: { size: 1, pacing: { kind: 'bucket', burst: 56 } },
+      sub_workflows: { size: 1, pacing: { kind: 'bucket', burst: 59 } },
     },
     targets: { vs_best_builtin: 0.98 },
   },
