@@ -25,7 +25,12 @@ import type { Plan, SentGroup } from './types';
  */
 interface Suspension {
   readonly group: string;
-  /** The ID of the suspended execution, which tells it from a manual retry of it. Absent in 1.3.0. @compat 1.3.0 data */
+  /**
+   * The ID of the execution that was suspended. A manual retry inherits this state but has another ID, which is how it
+   * is recognised. Release 1.3.0 did not store the ID.
+   *
+   * @compat 1.3.0 data
+   */
   readonly execution?: string;
   readonly wakeAt: number;
   readonly deadline: number;

@@ -39,7 +39,10 @@ export interface HostSlots {
 
 /** What the host and its workflow allow. */
 export interface HostBounds {
-  /** n8n's concurrency limit in regular mode, if it has one. In queue mode, the workers send theirs as a signal. */
+  /**
+   * How many executions n8n runs at once in regular mode, if it limits them. Absent in queue mode, where the workers
+   * report their concurrency through Redis: see `engine/queues/signals.ts`.
+   */
   readonly slots?: HostSlots | undefined;
   /** The node whose writes would overwrite each other in parallel tasks. */
   readonly overwrites?: string | undefined;

@@ -41,7 +41,7 @@ export class Retrials {
     this.options.requestJob();
   }
 
-  /** Whether this message is one of the retries that were passed to `offer`, either from RabbitMQ or as a local copy. */
+  /** Whether this task is a retry that was passed to `offer`. It may have come from RabbitMQ or from a local copy. */
   includes({ key, messageId }: Task): boolean {
     return this.candidates.get(key)?.retry.id === messageId;
   }

@@ -133,7 +133,8 @@ export class AutoPrefetch {
   get bottleneck(): Bottleneck | undefined {
     const { ceiling, target, throttled } = this;
     if (this.options.isOutage()) return undefined;
-    // The waits come and go as the prefetch rises and falls, so without this delay the report would flicker.
+    // Requests wait for a rate limit only now and then, as the prefetch rises and falls. Keep reporting the limit for a
+    // while after the last wait, so that the dashboard's bottleneck does not flicker.
     if (throttled && performance.now() - throttled.at < THROTTLED_MS)
       return { kind: 'rate_limit', name: throttled.name, prefetch: target };
     return target >= ceiling.prefetch ? ceiling : undefined;

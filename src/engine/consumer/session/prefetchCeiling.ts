@@ -103,7 +103,10 @@ export class PrefetchCeiling {
       this.bounds = await withTimeout(HOST_LIMIT_MS, reading, late).catch(() => this.bounds);
   }
 
-  /** Lifts the cuts whose `holdMs` has passed, and forgets the rate limits that are no longer in use. */
+  /**
+   * Removes each reduction of the ceiling whose cause has been absent for its `holdMs` in `ANSWERS`. Also forgets the
+   * rate limits that are no longer in use.
+   */
   expire({ inFlight }: Pick<Usage, 'inFlight'>): void {
     const now = performance.now();
     if (inFlight === 0) this.saturation = undefined;
