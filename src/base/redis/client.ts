@@ -66,8 +66,6 @@ export class RedisClient {
   readonly credentials: CredentialRefresher<RedisSettings>;
   private subscriber: Subscriber | undefined;
   private closed = false;
-  /** Whether the commands of one event loop turn are sent in one write. */
-  coalesces = false;
 
   private constructor(
     private readonly settings: RedisSettings,
@@ -130,7 +128,6 @@ export class RedisClient {
       // Throw `ClosedError` rather than `UnavailableError`, which callers would keep retrying.
       if (this.closed) throw new ClosedError('the Redis client was closed');
       if (!this.state.isUp) throw this.unavailable();
-      if (this.coalesces) corkUntilNextTurn(this.client);
       try {
         return await operation(this.client);
       } catch (error) {
@@ -199,17 +196,6 @@ export class RedisClient {
   }
 }
 
-/**
- * Buffers the client's commands until the end of this event loop turn, so that they share one write to the socket. Does
- * nothing for Redis Cluster, which has a socket for each node.
- */
-function corkUntilNextTurn(client: RedisConnection): void {
-  if (!(client instanceof Redis) || client.stream.writableCorked) return;
-  const { stream } = client;
-  stream.cork();
-  void setImmediate().then(() => stream.uncork());
-}
-
 /** Retries a call while the Cluster slot of its keys is migrating, for up to `RESPONSE_TIMEOUT_MS`. */
 async function retryWhileMigrating<T>(call: () => Promise<T>): Promise<T> {
   const until = performance.now() + RESPONSE_TIMEOUT_MS;
@@ -230,9 +216,7 @@ export const poolNameOf = perObject((settings: RedisSettings) => sha256(JSON.str
 
 const pool = new SharedPool<RedisSettings, RedisClient>({
   name: poolNameOf,
-  // Many executions share such a connection. A consumer has its own, and batches its commands itself.
-  open: async (settings) =>
-    Object.assign(await RedisClient.open(settings, 'fail_fast'), { coalesces: true }),
+  open: (settings) => RedisClient.open(settings, 'fail_fast'),
   close: async (redis) => redis.close(),
 });
 
