@@ -40,10 +40,12 @@ type StartHandler<T> = (
 
 /**
  * A LangChain callback that can delay or reject a request. `awaitHandlers` makes the model wait for the callback, and
- * `raiseError` makes its errors fail the request. Use a plain object rather than a class instance: LangChain copies an
- * unnamed callback and loses its prototype methods.
+ * `raiseError` makes its errors fail the request. Use a plain object rather than a class instance, because wrappers
+ * copy its own properties.
  */
 export interface BlockingCallback {
+  /** Without a name, LangChain defines a new class for the callback at every request. */
+  readonly name: string;
   readonly awaitHandlers: true;
   readonly raiseError: true;
   readonly handleChatModelStart: StartHandler<readonly Message[]>;

@@ -106,6 +106,7 @@ export function attachToModel(
   around = (callback: BlockingCallback) => callback,
 ): void {
   const callback: BlockingCallback = {
+    name: `agent_swarm:${node}`,
     awaitHandlers: true,
     raiseError: true,
     handleChatModelStart: (_llm, messages, id, _parent, params) =>

@@ -1,3 +1,5 @@
+import { CallbackManager } from '@langchain/core/callbacks/manager';
+
 import type { BlockingCallback } from '../../../../../../nodes/lib/langchain/types';
 import { gateOwnRetries } from '../../../../../../nodes/lib/langchain/modelRetries';
 import { limitNameOf } from '../../../../../../nodes/lib/langchain/modelIdentity';
@@ -19,6 +21,12 @@ test('a request counts toward the rate limit only once, even if a node supplies 
   expect(callbacks).toHaveLength(3);
   await (callbacks[1] as BlockingCallback).handleLLMStart({}, ['x'], 'run');
   expect(asked).toHaveLength(1);
+});
+
+test('LangChain uses the callback as it is, instead of wrapping it for each request', () => {
+  const callbacks: never[] = [];
+  attachTo({ callbacks });
+  expect(CallbackManager.configure(undefined, callbacks)?.handlers[0]).toBe(callbacks[0]);
 });
 
 test.each([undefined, { callbacks: { handlers: [] } }])(
