@@ -2,6 +2,7 @@ import { barChart } from './barChart';
 import { faults } from './figures/faults';
 import * as features from './figures/features';
 import { headlines } from './figures/headlines';
+import { listJob } from './figures/lists';
 import * as llm from './figures/llm';
 import { type AllMeasured, readMeasured } from './figures/measured';
 import type { Section } from './figures/section';
@@ -13,7 +14,7 @@ const README = '../README.md';
 
 const sections = (all: AllMeasured): Section[] => [
   faults(all.chaos.result, all.chaosBuiltin.result),
-  features.listJob(all.list.result),
+  listJob(all),
   features.longLists(all.rows.result),
   features.files(all.files.result),
   throughput.emptyWorkflow(all.host.result),
@@ -47,7 +48,7 @@ export function renderBenchmarks(all = readMeasured()): Map<string, string> {
       `## ${title}`,
       ...paragraphs,
       ...(chart ? [`![${chart.title}](../${image})`] : []),
-      `Measured with ${commands.join(' and ')}.`,
+      `Measured with ${new Intl.ListFormat('en-GB').format(commands)}.`,
     ];
   });
   files.set(README, withGenerated(README, headlines(all)));

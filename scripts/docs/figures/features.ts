@@ -142,39 +142,6 @@ export const cancelingAll = ({ settings, ...run }: Results['cancel']): Section =
   ],
 });
 
-export function listTable({ settings, ours, loop, agent_batches }: Results['list']): string {
-  const row = (
-    name: string,
-    { rows_done, seconds, mails_repeated, paid_vs_needed }: typeof loop,
-  ) => [
-    name,
-    formatted(rows_done),
-    `${formatted(Math.round(seconds))} s`,
-    mails_repeated,
-    paid_vs_needed.toFixed(3),
-  ];
-  return table(
-    ['Set-up', 'Rows done', 'Time', 'Mails repeated', 'LLM requests paid / needed'],
-    row(`Agent Swarm, ${settings.parallel} parallel tasks`, ours),
-    row('Loop Over Items with Retry On Fail', loop),
-    row(`The same with agent batches of ${settings.parallel}`, agent_batches),
-  );
-}
-
-export function listJob(result: Results['list']): Section {
-  const { settings, ours, misses } = result;
-  return {
-    title: 'A list, compared with n8n alone',
-    sources: ['list'],
-    paragraphs: [
-      `For each of ${formatted(settings.rows)} rows, AI Agent 2.2 calls a tool, a mail is sent, and a store is written. The mock provider allows ${settings.rpm} requests per minute and responds in ${settings.latency} ms. The store fails 5 % of the writes, and is down for ${settings.outage} s. n8n runs in regular mode, and is killed once.`,
-      listTable(result),
-      `The built-in set-ups are tuned by hand. A Wait node retries the store beyond the limit of Retry On Fail, batches are paced to the rate limit, and after the kill the job is started again at once for the open rows. Agent Swarm has its default retries and no help. It repeated ${ours.mails_repeated_otherwise} mails for tasks that were not running at the kill.`,
-      ...missedTargets(misses),
-    ],
-  };
-}
-
 export const budgetHold = ({ settings, held, released }: Results['budget']): Section => ({
   title: 'A budget holds a backlog',
   sources: ['budget'],

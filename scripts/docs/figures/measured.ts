@@ -18,6 +18,27 @@ type ByWorkerCount = Record<
   Figures<'tasks_per_second' | 'main_cpu_ms' | 'workers_cpu_ms'>
 >;
 
+export type Rival = 'loop' | 'agent_batches' | 'tuned_batches' | 'sub_workflows';
+
+type ListRun = Figures<
+  | 'rows_done'
+  | 'wrong_answers'
+  | 'seconds'
+  | 'mails_repeated'
+  | 'paid_vs_needed'
+  | 'rate_limited'
+  | 'manual_steps'
+> & { sampled_rows?: number };
+
+export interface ListResult extends Record<'ours' | Rival, ListRun> {
+  settings: Figures<'rows' | 'rpm' | 'latency_ms' | 'sigma' | 'rounds'> & {
+    counts_as: string;
+    tuning: Record<'tuned_batches' | 'sub_workflows', Figures<'size'>>;
+  };
+  ratios: Figures<`vs_${Rival}`>;
+  misses: string[];
+}
+
 type Repeats = Figures<'effects_twice' | 'llm_calls_twice'>;
 
 interface Chaos extends Repeats, Figures<'tasks' | 'lost' | 'unsettled' | 'dead' | 'unexplained'> {
@@ -140,14 +161,8 @@ export interface Results {
     'current' | 'previous',
     Figures<'steps' | 'nodes' | 'limit_steps' | 'credential_steps'>
   > & { conversion: Figures<'edits' | 'errors' | 'wrong_cells'> };
-  list: Record<
-    'ours' | 'loop' | 'agent_batches',
-    Figures<'rows_done' | 'seconds' | 'mails_repeated' | 'paid_vs_needed'>
-  > & {
-    settings: Figures<'rows' | 'outage' | 'rpm' | 'latency' | 'parallel'>;
-    ours: Figures<'mails_repeated_otherwise'>;
-    misses: string[];
-  };
+  list: ListResult;
+  listInstant: ListResult;
   rows: Figures<'cpu_growth'> & {
     lists: Figures<
       'rows' | 'rows_back' | 'cpu_seconds' | 'longest_stall_ms' | 'peak_memory_mb' | 'redis_mb'
