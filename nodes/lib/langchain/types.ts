@@ -40,11 +40,11 @@ type StartHandler<T> = (
 
 /**
  * A LangChain callback that can delay or reject a request. `awaitHandlers` makes the model wait for the callback, and
- * `raiseError` makes its errors fail the request. Use a plain object rather than a class instance, because wrappers
- * copy its own properties.
+ * `raiseError` makes its errors fail the request. Use a plain object rather than a class instance, because functions
+ * such as `announcing` copy the callback with a spread, which loses prototype methods.
  */
 export interface BlockingCallback {
-  /** Without a name, LangChain defines a new class for the callback at every request. */
+  /** Any name will do. LangChain wraps an unnamed callback in a new class at every request, which costs CPU time. */
   readonly name: string;
   readonly awaitHandlers: true;
   readonly raiseError: true;

@@ -32,7 +32,6 @@ type ListRun = Figures<
 
 export interface ListResult extends Record<'ours' | Rival, ListRun> {
   settings: Figures<'rows' | 'rpm' | 'latency_ms' | 'sigma' | 'rounds'> & {
-    counts_as: string;
     tuning: Record<'tuned_batches' | 'sub_workflows', Figures<'size'>>;
   };
   ratios: Figures<`vs_${Rival}`>;

@@ -41,7 +41,10 @@ export class Retrials {
     this.options.requestJob();
   }
 
-  /** Whether this task is a retry that was passed to `offer`. It may have come from RabbitMQ or from a local copy. */
+  /**
+   * Whether this task is one of the pending retries that may run early. This is true both for the retry's message from
+   * RabbitMQ and for the in-memory copy that `job` runs before that message is due.
+   */
   includes({ key, messageId }: Task): boolean {
     return this.candidates.get(key)?.retry.id === messageId;
   }
