@@ -4,6 +4,7 @@ import { formatted, missedTargets, type Section, table } from './section';
 /* Renders the list benchmark, which compares Run in Parallel with n8n alone in several scenarios. */
 
 const SCENARIOS = {
+  listTypical: 'Typical model',
   listTight: 'Low rate limit',
   list: 'Outage and crash',
   listInstant: 'Fast model',

@@ -161,6 +161,7 @@ export interface Results {
     Figures<'steps' | 'nodes' | 'limit_steps' | 'credential_steps'>
   > & { conversion: Figures<'edits' | 'errors' | 'wrong_cells'> };
   list: ListResult;
+  listTypical: ListResult;
   listTight: ListResult;
   listInstant: ListResult;
   rows: Figures<'cpu_growth'> & {
