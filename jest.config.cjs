@@ -2,6 +2,9 @@ const { AGENT_SWARM_GATE: isGate, AGENT_SWARM_TEST_BROKER: broker } = process.en
 /** The matrix tries other versions of n8n in regular mode, also with files that are named for queue mode. */
 const queueFiles = process.env.AGENT_SWARM_TEST_MODE === 'single' ? [] : ['queue'];
 
+/** Test libraries without a CommonJS build, which Jest must convert. */
+const ES_MODULES = 'fast-check';
+
 const support = (file) => `<rootDir>/test/support/jest/${file}`;
 const servers = (name) => ({
   globalSetup: support(`${name}Setup.ts`),
@@ -29,11 +32,13 @@ const level = (folder, waitSeconds, { n8nMode, without = [], ...extra } = {}) =>
   setupFilesAfterEnv: [support('testTimeout.ts')],
   transform: {
     '^.+\\.(ts|mjs)$': '@swc/jest',
+    [`/node_modules/${ES_MODULES}/.+\\.js$`]: '@swc/jest',
     '^.+\\.tsx$': [
       '@swc/jest',
       { jsc: { transform: { react: { runtime: 'automatic', importSource: 'hono/jsx' } } } },
     ],
   },
+  transformIgnorePatterns: [`/node_modules/(?!${ES_MODULES}/)`],
   modulePathIgnorePatterns: ['<rootDir>/dist/package.json'],
   ...extra,
 });

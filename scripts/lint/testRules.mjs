@@ -42,6 +42,11 @@ export const RACES = [
   },
   {
     selector:
+      'ExpressionStatement > CallExpression[callee.object.name="fc"][callee.property.name="assert"]',
+    message: 'Await fc.assert, or the test ends before its property is checked.',
+  },
+  {
+    selector:
       'MemberExpression[object.name=/^(test|it|describe)$/][property.name=/^(skip|only|todo)$/]',
     message: 'Every test runs. Put a slow one into a *.extended.test.ts file.',
   },

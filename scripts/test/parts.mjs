@@ -39,7 +39,8 @@ const CHECKS = {
   ]),
   lint: inTurn(
     [tool('dependency-cruiser/bin/dependency-cruise.mjs'), 'src', 'nodes', 'credentials'],
-    [NODE, tool('eslint/bin/eslint.js'), '.'],
+    // The gate omits some rules, which leaves their suppressions unused.
+    [NODE, tool('eslint/bin/eslint.js'), '.', '--pass-on-unpruned-suppressions'],
   ),
   format: inTurn([tool('prettier/bin/prettier.cjs'), '--check', '--cache', '.']),
   build: inTurn(buildCommand(repository)),
@@ -71,7 +72,7 @@ function suite({ isGate }) {
   // jest.config.cjs, eslint.config.mjs and test/support/jest/seed.ts read this variable.
   const env = { AGENT_SWARM_GATE: isGate ? '1' : '' };
   const all = (name, needs) => tests(name, [], { env, needs });
-  // Node 24 loads modules twice as fast as Node 20. The whole suite uses the caller's Node, to cover that version too.
+  // The gate uses the Node that runs n8n. The whole suite uses the caller's Node, to cover that version too.
   const unit = all('unit', isGate ? 'node24' : 'unit');
   return [
     [install, check('build'), check('types')],

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { RunError } from '../../src/base/domain/outcome';
 import { NON_RETRYABLE_STATUSES } from '../../src/base/domain/settings';
@@ -135,7 +135,7 @@ const QUOTING: readonly (readonly [AppRun['node'], (text: string) => AppRun['fau
 test("no text of a task that a node's error quotes changes the outcome or the wait", async () => {
   const runs = fc.tuple(fc.constantFrom(...QUOTING), fc.constantFrom(...SETTINGS), misleadingText);
   await fc.assert(
-    fc.asyncProperty(runs, async ([[node, faultOf], onError, misleading]) => {
+    fc.property(runs, async ([[node, faultOf], onError, misleading]) => {
       const [plain, other] = await Promise.all(
         ['My invoice is wrong', misleading].map((text) =>
           decide({ node, onError, text, fault: faultOf(text) }),

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { DeadLetterCopy } from '../../../src/engine/deadLetters/copy';
 import { storePayload } from '../../../src/engine/payloads/payloads';
@@ -53,7 +53,7 @@ const bodies = fc.oneof(
 );
 
 test('the output of discard preserves any message body byte for byte, and contains no control characters', async () => {
-  const sent = fc.sample(bodies, { seed: 7, numRuns: 150 });
+  const sent = await fc.sample(bodies, { seed: 7, numRuns: 150 });
   // The last message is larger than a pipe buffer, so it would be truncated if the process exited before flushing
   // stdout.
   sent.push(Buffer.from(JSON.stringify({ text: 'ä'.repeat(600_000) })));

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { closeIdlePublishers } from '../../../src/base/rabbitmq/publisher';
 import { brokerSchema, redisSchema } from '../../../src/base/domain/settings';
@@ -161,7 +161,10 @@ test(`fuzzed messages do not block a queue: every valid task between them comple
   const plain = await connectPlainBroker(rabbit.url, rabbit.node);
   let raw = await connectRaw(rabbit.url);
   for (let good = 0; good < RUNS; good += 1) {
-    const some = fc.sample(fc.tuple(body, properties), { seed: SEED + good, numRuns: BETWEEN });
+    const some = await fc.sample(fc.tuple(body, properties), {
+      seed: SEED + good,
+      numRuns: BETWEEN,
+    });
     for (const [made, given] of some) raw.publish('work', made, given);
     if (!(await raw.seen())) {
       await raw.close();

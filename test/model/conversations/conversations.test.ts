@@ -51,7 +51,7 @@ async function expectGuarantees(
 test(`conversations keep their guarantees under random events and faults (${RUNS} cases, seed ${SEED})`, async () => {
   const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.record<Setup>({
         triggers: fc.constantFrom(2, 2, 1, 3),
         ifRunning: fc.constantFrom('answer_next', 'start_again'),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { rateLimitSchema } from '../../../src/base/domain/rateLimits';
 import { type ModelOwner, NO_LIMITS } from '../../../src/llm/rateLimiter/limitOwners';

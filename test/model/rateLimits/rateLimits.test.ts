@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { RateLimits } from '../../../src/llm/rateLimiter/rateLimits';
 import { reservationOf, type Reservation } from '../../../src/llm/rateLimiter/reservation';
@@ -304,7 +304,7 @@ const limits: fc.Arbitrary<RateLimitOptions> = fc.record({
 test(`requests and tokens never exceed the limit in any 60 s, and free capacity is granted (${RUNS} cases, seed ${SEED})`, async () => {
   let granted = 0;
   await fc.assert(
-    fc.asyncProperty(limits, steps, async (given, all) => {
+    fc.property(limits, steps, async (given, all) => {
       const scenario = await Scenario.of(given);
       for (const [index, step] of all.entries()) await scenario.step(step, index);
       expect(scenario.log.maxRequests()).toBeLessThanOrEqual(given.minute?.requests as number);
@@ -317,7 +317,7 @@ test(`requests and tokens never exceed the limit in any 60 s, and free capacity 
 
 test(`the limits that were set last apply, and end with their owner (${RUNS} cases, seed ${SEED})`, async () => {
   await fc.assert(
-    fc.asyncProperty(ownerSteps, (all) => new OwnersScenario(time).run(all)),
+    fc.property(ownerSteps, (all) => new OwnersScenario(time).run(all)),
     { numRuns: RUNS },
   );
 });

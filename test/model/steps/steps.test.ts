@@ -45,7 +45,7 @@ function seriesOf(faults: readonly Fault[], count: number, span = faults.length)
  * Disturbs every point. All faults at all points would leave time for only a few workflows, so each point gets a sample
  * of its faults: one at a node, and at a request one crash, one error, and one service error under Failed Node.
  */
-function scenariosOf({ points }: Ending, seed: number): Scenario[] {
+async function scenariosOf({ points }: Ending, seed: number): Promise<Scenario[]> {
   const faults = points.flatMap(faultsAt);
   const ofRequests = faults.filter(({ at }) => at.of === 'request');
   const oneOf = (some: readonly Fault[]) =>
@@ -69,7 +69,7 @@ function scenariosOf({ points }: Ending, seed: number): Scenario[] {
     ),
     ...[...failedNode, ...seriesOf(faults.filter(isOfService), 2)].map(under('failed_node')),
   ];
-  return fc.sample(fc.tuple(...all), { seed, numRuns: 1, unbiased: true }).flat();
+  return (await fc.sample(fc.noBias(fc.tuple(...all)), { seed, numRuns: 1 })).flat();
 }
 
 test.each(Array.from({ length: TESTS }, (_none, at) => SEED + at))(
@@ -79,7 +79,7 @@ test.each(Array.from({ length: TESTS }, (_none, at) => SEED + at))(
       const [expected] = (await simulation().run(design, [{ faults: [] }])) as [Ending];
       expect(expected.record).toMatchObject({ state: 'done', attempts: '0' });
       fc.pre(expected.points.length <= MAX_POINTS);
-      const scenarios = scenariosOf(expected, seed);
+      const scenarios = await scenariosOf(expected, seed);
       const endings = await simulation().run(design, scenarios);
       const violations = endings.flatMap((ending, at) => {
         const scenario = scenarios[at] as Scenario;
@@ -89,7 +89,7 @@ test.each(Array.from({ length: TESTS }, (_none, at) => SEED + at))(
       });
       expect(violations.slice(0, 5)).toEqual([]);
     };
-    await fc.assert(fc.asyncProperty(designs, fc.noShrink(fc.nat()), check), {
+    await fc.assert(fc.property(designs, fc.noShrink(fc.nat()), check), {
       seed: testSeed,
       numRuns: WORKFLOWS,
       ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),

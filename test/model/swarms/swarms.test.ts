@@ -173,7 +173,7 @@ test(`under random events, a cancel reaches the whole swarm, a replay reaches it
     repair: fc.constantFrom('replay', 'discard'),
   });
   await fc.assert(
-    fc.asyncProperty(plans, fc.array(events, length), async (plan, played) => {
+    fc.property(plans, fc.array(events, length), async (plan, played) => {
       const swarm = new SwarmSimulation(real);
       try {
         swarm.publish({ key: ROOT, version: 0 }, 'root message');

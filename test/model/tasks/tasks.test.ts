@@ -45,7 +45,7 @@ test.each([
   `%s under random events and faults (${RUNS} cases, seed ${SEED})`,
   async (_rule, Model, events) => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.commands([events], {
           maxCommands: Number(MODEL_LENGTH),
           size: 'max',
@@ -74,7 +74,7 @@ test(`each task of an outage with retrials ends exactly once under random events
     replayPath: MODEL_REPLAY,
   } as const;
   await fc.assert(
-    fc.asyncProperty(fc.commands([retrialEvents], limits), async (commands) => {
+    fc.property(fc.commands([retrialEvents], limits), async (commands) => {
       const simulation = new RetrialSimulation(realRedis());
       const play = async () => {
         await simulation.beginOutage(0);

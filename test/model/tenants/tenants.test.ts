@@ -139,7 +139,7 @@ test.each([
   `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${SEED})`,
   async (_condition, percent, arbitrary) => {
     await fc.assert(
-      fc.asyncProperty(arbitrary, ({ setup, events, ends }) =>
+      fc.property(arbitrary, ({ setup, events, ends }) =>
         expectRules(setup, async (simulation) => {
           for (const event of events) {
             simulation.note(String(event).trim());

@@ -20,6 +20,7 @@ test.each([
   'locator.click({ timeout: 1 })',
   "await until('a', check)",
   'expect(Date.now() - began).toBeLessThan(1)',
+  'fc.assert(property)',
   "test.skip('a', run)",
   "describe.only.each([])('a', run)",
 ])('lint rejects %s in a test', (code) => {
@@ -30,6 +31,7 @@ test.each([
   "test.each([])('a', run)",
   "const task = await until('a', find)",
   "plain.waitForDepth('work', 1)",
+  'await fc.assert(property)',
   'this.waitFor(work, execution)',
   'expect(Date.now() - began).toBeGreaterThan(1)',
 ])('lint accepts %s in a test', (code) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Phrases that decide a retry when a server says them, and that a support ticket or a log line may contain. */
 export const MISLEADING_PHRASES = [

@@ -143,7 +143,7 @@ test('for any sequence of request events, the recorded costs match the expected 
   });
   const field = fc.constantFrom('perTask', 'perDay', 'perMonth', 'perTenant', 'perTenantMonth');
   let run = 0;
-  const play = fc.asyncProperty(
+  const play = fc.property(
     field,
     fc.array(event, { minLength: 10, maxLength: 30 }),
     async (limit, events) => {

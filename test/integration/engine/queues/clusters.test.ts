@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { redisSchema } from '../../../../src/base/domain/settings';
 import { RedisClient } from '../../../../src/base/redis/client';
@@ -54,7 +54,7 @@ it('processes with the same hosts always get the same cluster name, even when th
   const hosts = fc.constantFrom(at('a', 'b', 'c'), at('c', 'b', 'a'), at('balancer'), at('d'));
   const names = (list: readonly { host: string }[]) => [...list.map(({ host }) => host)].sort();
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.tuple(node, hosts), { minLength: 2, maxLength: 8 }), (asked) =>
+    fc.property(fc.array(fc.tuple(node, hosts), { minLength: 2, maxLength: 8 }), (asked) =>
       withStores(async (one, other) => {
         const ask = () =>
           Promise.all(

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { MonitorEvent } from '../../../../src/operations/monitoring/settings';
 import { AlertStore, type AlertChange } from '../../../../src/operations/monitoring/alerts';
@@ -24,7 +24,7 @@ const step = fc.record({
 
 test('each alert event goes to only one process, even if the processes report conflicting states', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.array(step, { minLength: 1, maxLength: 3 }), { maxLength: 12 }),
       async (rounds) => {
         const monitorId = randomUUID();

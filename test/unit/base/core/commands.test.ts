@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 
 import { Command } from 'commander';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { redisWord, shellWord } from '../../../../src/base/core/commands';
 import { howToMove, listDeadLettersCommand } from '../../../../src/engine/queues/queues';
@@ -36,8 +36,8 @@ test.each([...NAMES, '-x', '--all', '-- a'])(
   },
 );
 
-test('shellWord quotes any string as a single shell argument', () => {
-  const texts = fc.sample(fc.oneof(fc.string(), fc.string({ unit: 'grapheme' })), {
+test('shellWord quotes any string as a single shell argument', async () => {
+  const texts = await fc.sample(fc.oneof(fc.string(), fc.string({ unit: 'grapheme' })), {
     numRuns: 500,
   });
   expect(argumentsOf(`agent-swarm ${texts.map(shellWord).join(' ')}`)).toEqual(texts);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { mask, MASK_RULES, maskProse } from '../../../../src/base/core/mask';
 import { expectCpuBelow } from '../../../support/time/cpuTime';
@@ -185,7 +185,7 @@ const literalsIn = ({ source }: RegExp) =>
 
 test.each(MASK_RULES.flatMap((rule, index) => (rule.mayMatch ? [[index, rule] as const] : [])))(
   'the quick check of masking rule %i accepts every text that its pattern matches',
-  (_index, { pattern, mayMatch }) => {
+  async (_index, { pattern, mayMatch }) => {
     const matches = (text: string) => text.search(pattern) >= 0;
     // Values of every length include the shortest that the pattern matches.
     const secrets = [...STARTS, ...MORE_STARTS, ...literalsIn(pattern)]
@@ -201,7 +201,7 @@ test.each(MASK_RULES.flatMap((rule, index) => (rule.mayMatch ? [[index, rule] as
       maxLength: 90,
       size: 'max',
     });
-    fc.assert(
+    await fc.assert(
       fc.property(filling, filling, (before, after) => {
         const texts = secrets.flatMap((secret) => [secret, `${before} ${secret} ${after}`]);
         expect(texts.find((text) => !mayMatch?.(text) && matches(text))).toBeUndefined();

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { canonicalize } from 'json-canonicalize';
 
 import { fingerprint } from '../../../../src/base/domain/taskBody';
@@ -15,7 +15,7 @@ const absent = fc.constantFrom(null, undefined);
 const maybe = fc.oneof(text, absent);
 const data = fc.dictionary(text, fc.jsonValue(), { noNullPrototype: true });
 
-test('the fingerprint of a task is SHA-256 of the canonical JSON of its content', () => {
+test('the fingerprint of a task is SHA-256 of the canonical JSON of its content', async () => {
   const identity = fc.record({
     intent: text,
     ref: maybe,
@@ -23,7 +23,7 @@ test('the fingerprint of a task is SHA-256 of the canonical JSON of its content'
     group_id: maybe,
     data: fc.oneof(data, absent),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(identity, (given) => {
       const present = Object.entries(given).filter(([, value]) => value != null);
       const canonical = canonicalize(Object.fromEntries(present));

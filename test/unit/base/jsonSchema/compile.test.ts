@@ -1,6 +1,6 @@
 import Ajv from 'ajv';
 import Ajv2020 from 'ajv/dist/2020';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { Json, JsonObject } from '../../../../src/base/core/json';
 import { compileSchema } from '../../../../src/base/jsonSchema/compile';
@@ -102,7 +102,7 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
 ])('on generated schemas of %s', ($schema, ajv) => {
   const generated = cases($schema === DRAFT_2020);
 
-  test('validation agrees with unmodified Ajv, with and without $schema', () => {
+  test('validation agrees with unmodified Ajv, with and without $schema', async () => {
     const counts = { valid: 0, invalid: 0 };
     const property = fc.property(generated, ([schema, values, isDeclared]) => {
       const ours = compileSchema(isDeclared ? { $schema, ...schema } : schema);
@@ -113,11 +113,11 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
         counts[isValid ? 'valid' : 'invalid'] += 1;
       }
     });
-    fc.assert(property, { numRuns: RUNS });
+    await fc.assert(property, { numRuns: RUNS });
     expect(Math.min(counts.valid, counts.invalid)).toBeGreaterThan(RUNS * 4);
   });
 
-  test('Clean Data returns a copy in which the only changes are removed fields and converted types', () => {
+  test('Clean Data returns a copy in which the only changes are removed fields and converted types', async () => {
     const meaning = (value: Json) =>
       value === null
         ? ''
@@ -140,6 +140,6 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
       expect(values.filter((value) => !isPartOf(ours.clean(value), value))).toEqual([]);
       expect(JSON.stringify(values)).toBe(before);
     });
-    fc.assert(property, { numRuns: RUNS / 2 });
+    await fc.assert(property, { numRuns: RUNS / 2 });
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { compilePattern } from '../../../../src/base/jsonSchema/patterns';
 
@@ -29,7 +29,7 @@ test.each(['^\\s$', '^\\S$', '^[\\S]$', '^[^\\s]$', '^.$'])(
   },
 );
 
-test('generated patterns match the same strings as in JavaScript', () => {
+test('generated patterns match the same strings as in JavaScript', async () => {
   const atom = fc.constantFrom(
     ...['a', '.', '\\.', '\\s', '\\S', '\\d', '\\w', '\\W', '[\\s.]', '[^\\S\\n]', '[a\\]]'],
     ...['\\p{L}', '\\u00e4', '😀', '(?:a|\\d)', '\\\\', '\\['],
@@ -44,7 +44,7 @@ test('generated patterns match the same strings as in JavaScript', () => {
     const [ours, native] = [compilePattern(source), new RegExp(source, 'u')];
     return all.every((text) => ours.test(text) === native.test(text));
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test.each(['(?=a)', '(?<!a)b', '(a)\\1', '(?<x>a)\\k<x>', 'a{1,2000}', '[a'])(

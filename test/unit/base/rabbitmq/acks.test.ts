@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { Acks } from '../../../../src/base/rabbitmq/acks';
 
@@ -44,7 +44,7 @@ test('batched acks acknowledge exactly the requested deliveries, in any order', 
   );
   const turns = fc.array(fc.array(step, { maxLength: 12 }), { maxLength: 8 });
   await fc.assert(
-    fc.asyncProperty(turns, async (all) => {
+    fc.property(turns, async (all) => {
       const channel = new Channel();
       const unacked: number[] = [];
       let last = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { Declaration } from '../../../../src/base/rabbitmq/declare';
 import {
@@ -54,11 +54,11 @@ function follow(plan: readonly Declaration[], exchange: string, routingKey: stri
 
 const delays = fc.integer({ min: 0, max: MAX_MS });
 
-test('a message delayed by up to 9.7 days returns to its own queue at most 100 ms late', () => {
+test('a message delayed by up to 9.7 days returns to its own queue at most 100 ms late', async () => {
   const queues = ['orders', 'eu.orders', 'orders.eu'];
   const returns = queues.flatMap(returnTopology);
   const priorities = fc.constantFrom(undefined, 0, 4, 5, 255);
-  fc.assert(
+  await fc.assert(
     fc.property(delays, fc.constantFrom(...queues), priorities, (delayMs, queue, priority) => {
       const { exchange, routingKey } = delayRoute(delayMs, queue, priority);
       const kind = (priority ?? 0) >= 5 ? 'urgent' : 'ordinary';
@@ -72,8 +72,8 @@ test('a message delayed by up to 9.7 days returns to its own queue at most 100 m
   );
 });
 
-test('the delay queues of version 1.0 still return messages on time', () => {
-  fc.assert(
+test('the delay queues of version 1.0 still return messages on time', async () => {
+  await fc.assert(
     fc.property(delays, (delayMs) => {
       const { exchange, routingKey } = formerDelayRoute(delayMs);
       const plan = delayQueueTopology(delayLevel(delayMs), 'former');
@@ -129,8 +129,8 @@ function queuesFor(delayMs: number): number {
 const stated = fc.integer({ min: 0, max: 9 * DAY_MS });
 const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-test('a fixed delay is rounded up by at most 1 %, so as to use the fewest delay queues', () => {
-  fc.assert(
+test('a fixed delay is rounded up by at most 1 %, so as to use the fewest delay queues', async () => {
+  await fc.assert(
     fc.property(stated, random, (ms, at) => {
       const delay = roundDelay(ms);
       expect(delay).toBeGreaterThanOrEqual(ms);
@@ -138,7 +138,7 @@ test('a fixed delay is rounded up by at most 1 %, so as to use the fewest delay 
       expect(randomDelay(ms, ms, at)).toBe(delay);
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 600_000 }), (ms) => {
       const queues = queuesFor(roundDelay(ms));
       for (let other = Math.ceil(ms / STEP_MS) * STEP_MS; other <= ms * 1.01; other += STEP_MS) {
@@ -148,8 +148,8 @@ test('a fixed delay is rounded up by at most 1 %, so as to use the fewest delay 
   );
 });
 
-test('jittered delays stay within their range and do not all round to the same value', () => {
-  fc.assert(
+test('jittered delays stay within their range and do not all round to the same value', async () => {
+  await fc.assert(
     fc.property(stated, fc.integer({ min: 1000, max: DAY_MS / 2 }), random, (ms, part, at) => {
       const delay = randomDelay(ms, ms + part, at);
       expect(delay).toBeGreaterThanOrEqual(ms);
@@ -164,8 +164,8 @@ test('jittered delays stay within their range and do not all round to the same v
   }
 });
 
-test('a randomised delay is rounded only slightly, and then passes through at most three delay queues', () => {
-  fc.assert(
+test('a randomised delay is rounded only slightly, and then passes through at most three delay queues', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: DAY_MS }), random, (most, at) => {
       const delay = randomDelay(0, most, at);
       expect(queuesFor(delay)).toBeLessThanOrEqual(3);

@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { readToken, tokenOf, writeToken } from '../../../../src/base/redis/deliveryToken';
 
-test('readToken decodes the fields that writeToken encoded in a delivery token', () => {
-  fc.assert(
+test('readToken decodes the fields that writeToken encoded in a delivery token', async () => {
+  await fc.assert(
     fc.property(
       fc.string(),
       fc.string(),

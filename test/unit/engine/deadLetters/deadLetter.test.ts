@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { ValidationError } from '../../../../src/base/core/errors';
 import { HEADER } from '../../../../src/base/domain/names';
@@ -25,14 +25,14 @@ const delivery = (over: Partial<Delivery> = {}): Delivery => ({
   ...over,
 });
 
-test('a dead letter with an arbitrary body and headers can be read and serialised', () => {
+test('a dead letter with an arbitrary body and headers can be read and serialised', async () => {
   const body = fc.oneof(
     fc.uint8Array(),
     fc.json().map((text) => Buffer.from(text)),
   );
   const names = fc.constantFrom<string>('x-death', 'other', ...Object.values(HEADER));
   const value = fc.oneof(fc.string(), fc.json(), fc.integer(), fc.constant(null), fc.object());
-  fc.assert(
+  await fc.assert(
     fc.property(body, fc.dictionary(names, value), (bytes, headers) => {
       const deadLetter = readWholeDeadLetter(delivery({ body: Buffer.from(bytes), headers }));
       expect(deadLetter.bytes).toBe(bytes.length);

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import {
   fingerprintRequest,
@@ -34,8 +34,8 @@ function reordered<T>(value: T): T {
   return Object.fromEntries(entries.map(([key, inner]) => [key, reordered(inner)])) as T;
 }
 
-test('Deduplicate By Content: the key ignores field order, task ID, deadline and destination', () => {
-  fc.assert(
+test('Deduplicate By Content: the key ignores field order, task ID, deadline and destination', async () => {
+  await fc.assert(
     fc.property(content, name, (task, other) => {
       const elsewhere = {
         taskId: other,
@@ -51,9 +51,9 @@ test('Deduplicate By Content: the key ignores field order, task ID, deadline and
 
 test.each(['intent', 'ref', 'tenant', 'groupId', 'data'] as const)(
   'Deduplicate By Content: tasks that differ in %s have different keys',
-  (field) => {
+  async (field) => {
     const values: fc.Arbitrary<unknown> = field === 'data' ? data : name;
-    fc.assert(
+    await fc.assert(
       fc.property(content, values, values, (task, one, other) => {
         fc.pre(!isDeepStrictEqual(one, other));
         expect(keyOf({ ...task, [field]: one })).not.toBe(keyOf({ ...task, [field]: other }));
@@ -77,8 +77,8 @@ test('Deduplicate By Content: identical tasks get different keys in different sc
   }
 });
 
-test('the consumer computes the same fingerprint from the message body as the sender did', () => {
-  fc.assert(
+test('the consumer computes the same fingerprint from the message body as the sender did', async () => {
+  await fc.assert(
     fc.property(content, (task) => {
       const { reference } = readRequest({ to: { kind: 'queue', queue: 'q' }, ...task });
       const arrived = JSON.parse(JSON.stringify(reference)) as Identity;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { MAX_REFERENCE_BYTES } from '../../../../src/base/domain/names';
 import { dispatchSchema } from '../../../../src/base/domain/settings';
@@ -9,10 +9,10 @@ import { encodeBody, encodeWithoutData, prepare } from '../../../../src/engine/d
 const request = (more: Partial<DispatchRequest> = {}) =>
   readRequest({ to: { kind: 'queue', queue: 'work' }, intent: 'extract', ...more });
 
-test('a message body never exceeds 64 KiB, because data above the threshold is offloaded to Redis', () => {
+test('a message body never exceeds 64 KiB, because data above the threshold is offloaded to Redis', async () => {
   const filler = fc.constantFrom('x', '\u0001', '€');
   const threshold = fc.integer({ min: 1024, max: 65_536 });
-  fc.assert(
+  await fc.assert(
     fc.property(filler, fc.nat(80_000), threshold, (sign, length, above) => {
       const { reference } = request({
         taskId: sign.repeat(512),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import {
   joinKey,
@@ -14,9 +14,9 @@ import type { Json } from '../../../../src/base/core/json';
 const groupId = fc.string({ minLength: 1, maxLength: 60 });
 const nonce = fc.stringMatching(/^[0-9a-f]{8}$/);
 
-test('group memberships and join task keys can be serialised and parsed back, whatever the group ID', () => {
+test('group memberships and join task keys can be serialised and parsed back, whatever the group ID', async () => {
   const index = fc.nat({ max: 99_999 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       groupId,
       index,
@@ -82,9 +82,9 @@ test('the join task that follows a fan-out has a deterministic message, and belo
   });
 });
 
-test("a child's result is read back unchanged from both the wrapped and the plain storage format", () => {
+test("a child's result is read back unchanged from both the wrapped and the plain storage format", async () => {
   const inner = fc.dictionary(fc.constantFrom('result', 'a', '"result":'), fc.jsonValue());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.jsonValue(), inner), (value) => {
       const stored = JSON.stringify({ result: value });
       const same = JSON.parse(JSON.stringify(value)) as Json;

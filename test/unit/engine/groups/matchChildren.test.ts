@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { matchContents } from '../../../../src/engine/groups/matchChildren';
 
@@ -6,8 +6,8 @@ const contents = fc.array(fc.constantFrom('a', 'b', 'c', 'd'));
 const countIn = (all: readonly unknown[], content: string) =>
   all.filter((one) => one === content).length;
 
-test("no row gets another row's child or shares one, and no matching child is left over", () => {
-  fc.assert(
+test("no row gets another row's child or shares one, and no matching child is left over", async () => {
+  await fc.assert(
     fc.property(contents, contents, (sent, current) => {
       const pairs = [...matchContents(sent, current).entries()].filter(
         ([, at]) => at !== undefined,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { monitorSchema, type MonitorOptions } from '../../../../src/operations/monitoring/settings';
 import { rateLimitSchema, type RateLimitOptions } from '../../../../src/base/domain/rateLimits';
@@ -407,8 +407,8 @@ test.each([
   },
 );
 
-test("an alert's type and name can be parsed back from its ID for any name", () => {
-  fc.assert(
+test("an alert's type and name can be parsed back from its ID for any name", async () => {
+  await fc.assert(
     fc.property(fc.string({ minLength: 1 }), fc.constantFrom('', 'day'), (name, part) => {
       const alert = 'rate_limit_used_up';
       expect(goneCheck(problemIdOf(alert, name, part))).toMatchObject({ type: alert, name });
@@ -424,13 +424,13 @@ test('a monitor leaves the alerts of a later release alone, but drops those that
   ]);
 });
 
-test('an alert fires or resolves only after the problem has been present or absent for the configured time', () => {
+test('an alert fires or resolves only after the problem has been present or absent for the configured time', async () => {
   const times = { beginMs: 300, endMs: 500 };
   const look = fc.record({
     condition: fc.constantFrom(...(['problem', 'ok', 'between', 'unknown'] as const)),
     after: fc.integer({ min: 1, max: 400 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(look, { maxLength: 60 }), (looks) => {
       const history: { at: number; condition: string }[] = [];
       let pending: PendingAlert | undefined;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import {
   durationIn,
@@ -63,17 +63,17 @@ test('readNumber treats a blank value as unset, but rejects invalid values with 
   expect(() => readNumber('9'.repeat(1e6), 'Limit')).toThrow(/^Limit is not a number: "9{50}…"$/);
 });
 
-test('any number formatted by JavaScript or a common locale is parsed back to the same value', () => {
+test('any number formatted by JavaScript or a common locale is parsed back to the same value', async () => {
   const written = fc
     .double({ noNaN: true, noDefaultInfinity: true })
     .filter((number) => number !== 0);
-  fc.assert(fc.property(written, (number) => numberIn(String(number)) === number));
+  await fc.assert(fc.property(written, (number) => numberIn(String(number)) === number));
   const formats = ['en-US', 'de-DE', 'fr-FR', 'de-CH', 'sv-SE'].map(
     (locale) => new Intl.NumberFormat(locale, { minimumFractionDigits: 2 }),
   );
   const isKept = (cents: number) =>
     formats.every((format) => numberIn(format.format(cents / 100)) === cents / 100);
-  fc.assert(fc.property(fc.integer(), isKept));
+  await fc.assert(fc.property(fc.integer(), isKept));
 });
 
 test.each([

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { RunError } from '../../../../../src/base/domain/outcome';
 import { isServerUnavailable, type HealthSignal } from '../../../../../src/base/failures/classify';
@@ -47,9 +47,9 @@ test.each<HealthSignal>(['available', 'other'])(
   },
 );
 
-test('a hundred tasks that fail at the same time open the circuit, in whatever order they end', () => {
+test('a hundred tasks that fail at the same time open the circuit, in whatever order they end', async () => {
   const tasks = Array.from({ length: 100 }, (_, at) => at + 1);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.shuffledSubarray(tasks, { minLength: 100 }), (ends) => {
       const breaker = newBreaker();
       for (const _end of ends) breaker.begin();

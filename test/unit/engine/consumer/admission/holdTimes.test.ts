@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { holdUntil, runTimeLeft } from '../../../../../src/engine/consumer/admission/holdTimes';
 import type { DeliveryWait } from '../../../../../src/base/domain/waits';
@@ -21,7 +21,7 @@ const taskOf = (messageId = 'm') => ({ messageId, seenBefore: false, arrivedAt: 
 const at = (ms: number) => jest.spyOn(performance, 'now').mockReturnValue(ms);
 afterEach(() => jest.restoreAllMocks());
 
-test("a delivery always finishes waiting and running at least a minute before RabbitMQ's consumer timeout", () => {
+test("a delivery always finishes waiting and running at least a minute before RabbitMQ's consumer timeout", async () => {
   const settings = fc.record({
     holdMs: fc.integer({ min: 0, max: 10 * MINUTE_MS }),
     taskTimeoutMs: fc.oneof(
@@ -40,7 +40,7 @@ test("a delivery always finishes waiting and running at least a minute before Ra
       given.taskTimeoutMs + TIMEOUT_MARGIN_MS - MINUTE_MS,
     );
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('with default settings, each kind of wait has the documented time limit', () => {

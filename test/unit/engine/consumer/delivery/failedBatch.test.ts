@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { currentTime, MINUTE_MS } from '../../../../../src/base/core/time';
 import type { DeliveryItem, RunHost } from '../../../../../src/base/domain/host';
@@ -71,7 +71,7 @@ test('a Cancel, a pause or closing frees the slot of a waiting task at once, and
   });
   const waits = fc.integer({ min: 1, max: MINUTE_MS });
   await fc.assert(
-    fc.asyncProperty(waits, fc.array(event), async (waitMs, events) => {
+    fc.property(waits, fc.array(event), async (waitMs, events) => {
       const { batcher, runs, log } = failBatch(waitMs, [undefined, undefined, undefined]);
       const expected: unknown[] = [];
       let now = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { DeliveryItem } from '../../../../../src/base/domain/host';
 import { Run, RunBatcher } from '../../../../../src/engine/consumer/delivery/runs';
@@ -21,8 +21,8 @@ const cases = fc.record({
   ),
 });
 
-test('every task starts once, in order and in time, and waiting tasks never hold all slots', () => {
-  fc.assert(
+test('every task starts once, in order and in time, and waiting tasks never hold all slots', async () => {
+  await fc.assert(
     fc.property(cases, ({ batchSize, spareSlots, batchesPerTenant, arrivals }) => {
       const slots = batchSize + spareSlots;
       const keyOf = ({ item }: Run) => (batchesPerTenant ? item.tenant : null);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { Jobs } from '../../../../../src/base/core/jobs';
 import type { RateLimitLimits, RateLimitState } from '../../../../../src/base/domain/rateLimits';
@@ -7,10 +7,10 @@ import {
   nextPrefetch,
 } from '../../../../../src/engine/consumer/session/autoPrefetch';
 
-test('the total prefetch of two consumers settles at 90 % to 200 % of what their shared rate limit allows', () => {
+test('the total prefetch of two consumers settles at 90 % to 200 % of what their shared rate limit allows', async () => {
   const capacity = fc.integer({ min: 2, max: 300 });
   const start = fc.integer({ min: 1, max: 500 });
-  fc.assert(
+  await fc.assert(
     fc.property(capacity, start, start, (calls, first, second) => {
       let both = [first, second];
       const sum = () => both.reduce((total, one) => total + one, 0);

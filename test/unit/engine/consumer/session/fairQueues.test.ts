@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { Delivery } from '../../../../../src/base/domain/message';
 import type { Task } from '../../../../../src/base/domain/task';
@@ -36,10 +36,10 @@ function takeAll(
   return { taken, largest };
 }
 
-test("busy fair queues are served equally, to within twice the largest task cost plus one round's credit", () => {
-  const costs = fc.infiniteStream(fc.integer({ min: 1, max: 2000 }));
+test("busy fair queues are served equally, to within twice the largest task cost plus one round's credit", async () => {
+  const costs = fc.iterator(fc.integer({ min: 1, max: 2000 }), { minLength: Infinity });
   const fairQueues = fc.array(costs, { minLength: 2, maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(fairQueues, fc.integer({ min: 1, max: 400 }), (streams, turns) => {
       const costOf = (fairQueue: number) => streams[fairQueue]?.next().value as number;
       const { taken, largest } = takeAll(newRounds(streams.length), streams.length, turns, costOf);
@@ -49,9 +49,9 @@ test("busy fair queues are served equally, to within twice the largest task cost
   );
 });
 
-test('two high-priority tasks run for each normal task while both kinds are waiting, regardless of cost', () => {
+test('two high-priority tasks run for each normal task while both kinds are waiting, regardless of cost', async () => {
   const costs = fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 3, maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 8 }), costs, (fairQueues, all) => {
       const scheduler = newScheduler(fairQueues);
       const urgent = all.map((cost) => {

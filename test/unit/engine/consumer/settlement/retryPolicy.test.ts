@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { classifyError, healthSignalOf } from '../../../../../src/base/failures/classify';
 import { UNHANDLED_FAILURES } from '../../../../../src/base/failures/rules';
@@ -221,9 +221,9 @@ test.each<[title: string, result: RunResult, context: Partial<RetryContext>, exp
   expect(decide(result, context)).toMatchObject(expected);
 });
 
-test('retries use exponential backoff with factor 4 and full jitter, capped at 15 minutes', () => {
+test('retries use exponential backoff with factor 4 and full jitter, capped at 15 minutes', async () => {
   const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 4 }), random, (attempt, part) => {
       const decision = decide(failed(), { ...after({ attempt }), random: part });
       expect(decision).toMatchObject({ kind: 'retry', counts: true });

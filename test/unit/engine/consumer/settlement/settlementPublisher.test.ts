@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { failureContext } from '../../../../../src/engine/consumer/settlement/failureContext';
 import {
@@ -20,9 +20,9 @@ const delivery: Delivery = {
 };
 const source = { reason: 'execution_failed' as const, message: 'no', queue: 'work', delivery };
 
-test("a dead letter's failure header is valid JSON of at most 6 KiB for any error", () => {
+test("a dead letter's failure header is valid JSON of at most 6 KiB for any error", async () => {
   const long = fc.string({ unit: 'binary', maxLength: 20_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       long,
       long,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import type { Json } from '../../../../../src/base/core/json';
 import { excerptOf, MAX_INPUT_BYTES } from '../../../../../src/engine/tasks/lists/inputExcerpt';
@@ -48,8 +48,8 @@ test('an excerpt does not reveal part of a secret when the input is cut off in t
   }
 });
 
-test('an excerpt is always smaller than 110 % of its size limit', () => {
-  fc.assert(
+test('an excerpt is always smaller than 110 % of its size limit', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.jsonValue({ stringUnit: 'binary' }), { minLength: 100, maxLength: 300 }),
       (input) => {

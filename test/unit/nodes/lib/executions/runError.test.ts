@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { NodeApiError, type INode } from 'n8n-workflow';
 
 import { readRunError } from '../../../../../nodes/lib/executions/runError';
@@ -264,9 +264,9 @@ describe("a message of the workflow's author", () => {
     return [errorClass, errorClass === 'retryable' && obstacle, error.httpStatus];
   }
 
-  test('is classified as in release 1.3.0', () => {
+  test('is classified as in release 1.3.0', async () => {
     const status = fc.constantFrom(undefined, '400', '401', '403', '408', '423', '429', '503');
-    fc.assert(
+    await fc.assert(
       fc.property(misleadingText, status, (message, httpCode) => {
         const [before, now] = [
           released.readRunError({ message, httpCode }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   Expression,
   type IDataObject,
@@ -181,7 +181,7 @@ describe('the fast path for simple expressions', () => {
   const byN8n = (raw: string, json: IDataObject): unknown =>
     Expression.resolveWithoutWorkflow(raw.slice(1), { $json: json });
 
-  test("returns the same value as n8n's evaluator", () => {
+  test("returns the same value as n8n's evaluator", async () => {
     const name = fc.constantFrom('id', 'ref', 'a_b', '$x', 'the id', 'constructorLike', 'length');
     const leaf = fc.oneof(
       fc.string(),
@@ -207,7 +207,7 @@ describe('the fast path for simple expressions', () => {
       hole.map((one) => `=${one}`),
     );
     let evaluated = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(expression, json, (raw, item) => {
         const value = shortCut(raw)?.(item);
         if (value === undefined) return;
