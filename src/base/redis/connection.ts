@@ -17,14 +17,15 @@ const CLOSE_WAIT_MS = 500;
 /**
  * Returns the options shared by all connections.
  *
- * `socketTimeout` is omitted because of a reproduced bug in ioredis 5.9.3: the timer of a broken connection keeps
- * running, and destroys the next connection. Instead, `RedisClient` drops a connection when a command times out.
+ * `socketTimeout` is not needed, because `RedisClient` drops a connection when a command times out.
  */
 function baseOptions(settings: RedisSettings): RedisOptions {
   const { tls } = settings;
   return {
     ...loginOf(settings),
     ...(tls && { tls: tlsOptions(tls) }),
+    // RESP3 needs the command HELLO, which a proxy in front of Redis may refuse.
+    protocol: 2,
     lazyConnect: true,
     connectTimeout: settings.connectTimeoutMs,
     disconnectTimeout: CLOSE_WAIT_MS,
@@ -157,7 +158,7 @@ function singleOptions(settings: Exclude<RedisSettings, { kind: 'cluster' }>): R
     ...options,
     sentinels: settings.sentinels.map(({ host, port }) => ({ host, port })),
     name: settings.name,
-    ...(options.tls && { sentinelTLS: options.tls, enableTLSForSentinelMode: true }),
+    ...(settings.tls && { sentinelTLS: tlsOptions(settings.tls), enableTLSForSentinelMode: true }),
     sentinelRetryStrategy: backoff,
     // Without this timeout, a Sentinel that accepts the connection but never replies would block the client forever.
     sentinelCommandTimeout: LOOKUP_WAIT_MS,
@@ -176,26 +177,14 @@ function openCluster(settings: Extract<RedisSettings, { kind: 'cluster' }>): Clu
     // Pass host names through unresolved: one failed lookup would fail all nodes, and TLS verification needs the names.
     dnsLookup: (name, done) => done(null, name),
   });
-  fixNodes(cluster);
+  cluster.on('+node', catchAskingErrors);
   return cluster;
 }
 
-/** Works around two reproduced bugs in ioredis 5.9.3. */
-function fixNodes(cluster: Cluster): void {
-  const open = new Set<Redis>();
-  cluster.on('+node', (node: Redis) => {
-    open.add(node);
-    node.once('end', () => open.delete(node));
-    // ioredis does not await its ASKING command. If the node is gone, the unhandled rejection would crash the process.
-    const asking = node.asking.bind(node);
-    node.asking = (async () => await asking().catch(() => undefined)) as typeof node.asking;
-  });
-  cluster.on('-node', () => {
-    // An old connection can close after a new one has replaced it. ioredis then removes the new connection from its
-    // pool, but leaves it open forever. Close every connection that is missing from the pool.
-    const listed = new Set(cluster.nodes());
-    for (const node of open) if (!listed.has(node) && node.status !== 'end') node.disconnect();
-  });
+/** ioredis 6.2 does not await its ASKING command. If the node is gone, the unhandled rejection would crash the process. */
+function catchAskingErrors(node: Redis): void {
+  const asking = node.asking.bind(node);
+  node.asking = (async () => await asking().catch(() => undefined)) as typeof node.asking;
 }
 
 /** Tracks whether a connection is ready for commands and, if not, the reason. */
@@ -264,7 +253,7 @@ export class ConnectionState {
   close(): void {
     const events: EventEmitter = this.client;
     // Abort any late reconnect. A Cluster client that lost its connection twice in a row has two reconnect timers, and
-    // `disconnect` clears only one (from the source of ioredis 5.9.3).
+    // `disconnect` clears only one (from the source of ioredis 6.2).
     events.on('connecting', () => this.client.disconnect());
     this.client.disconnect();
     this.wake();

@@ -23,8 +23,8 @@ const loggedIn = (port: number) =>
 async function changeOn(servers: readonly Redis[]): Promise<void> {
   for (const one of servers) await one.config('SET', 'masterauth', 'new', 'requirepass', 'new');
   for (const one of servers) {
-    await one.client('KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
-    await one.client('KILL', 'TYPE', 'pubsub', 'SKIPME', 'yes');
+    await one.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+    await one.call('CLIENT', 'KILL', 'TYPE', 'pubsub', 'SKIPME', 'yes');
     one.disconnect();
   }
 }
