@@ -22,7 +22,7 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     # A Debian image, because the test set-up unpacks RabbitMQ, Redis, PostgreSQL and Chromium from Debian packages.
-    container: node:24-bookworm
+    container: node:26-bookworm
     timeout-minutes: 120
     env:
       AGENT_SWARM_CACHE: /opt/agent-swarm

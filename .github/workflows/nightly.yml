@@ -19,7 +19,7 @@ jobs:
   search:
     name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    container: node:24-bookworm
+    container: node:26-bookworm
     timeout-minutes: 120
     strategy:
       fail-fast: false

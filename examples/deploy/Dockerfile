@@ -1,7 +1,7 @@
 # An n8n image with the package installed, built from this checkout.
 ARG N8N_VERSION=2.40.7
 
-FROM node:24-alpine AS pack
+FROM node:26-alpine AS pack
 WORKDIR /clone
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts

@@ -4,20 +4,12 @@ import { cacheFolder } from './cache.mjs';
 import { isOutdated } from './dependencies.mjs';
 import { findN8n } from './n8nHost.mjs';
 import { findNode24 } from './node24.mjs';
-import { nodeRelease } from './nodeRelease.mjs';
 import { PROGRAMS, repository } from './places.mjs';
 import { packagesToInstall } from './programs.mjs';
 import { spaceFaults } from './space.mjs';
 import { planFor, platformFault } from './stages.mjs';
 import { formatMissing, nodeFault } from './start.mjs';
 import { installLine, packageManager } from './system.mjs';
-
-/** Reports a problem if n8n needs a newer Node and nodejs.org has no build for this platform. */
-const node24Fault = () =>
-  !findNode24() &&
-  !nodeRelease() && {
-    text: `Node 24 or newer, for n8n: nodejs.org has no build for ${process.platform} on ${process.arch}`,
-  };
 
 /**
  * Reports a problem if `localhost` does not resolve, as on some minimal systems. The RabbitMQ node names end in
@@ -79,7 +71,6 @@ export async function missingFor(stages, command) {
     ...sourceFaults(plan),
     await localhostFault(),
     ...spaceFaults(neededSpace(plan)).map((text) => ({ text })),
-    plan.node && node24Fault(),
     nodeFault(command),
   ];
   return faults.filter(Boolean);

@@ -9,8 +9,6 @@ import { nodeRelease } from './nodeRelease.mjs';
 import { run } from './run.mjs';
 import { step } from './say.mjs';
 
-const NEEDED = 24;
-
 /**
  * @typedef {object} NodeInstallation
  * @property {string} bin the path of the `node` executable
@@ -23,15 +21,14 @@ const at = (bin) => ({ bin, dir: dirname(dirname(bin)) });
 const cached = ({ version }) => join(cacheFolder(), `node-${version}`, 'node', 'bin', 'node');
 
 /**
- * Returns the installed Node that runs n8n, or undefined. Installs nothing. A newer Node is used only if Node 24 cannot be
- * downloaded for this platform, because n8n's native modules lack binaries for some versions, such as 25.
+ * Returns the installed Node that runs n8n, or undefined. Installs nothing. The caller's own Node is used only if Node 24
+ * cannot be downloaded for this platform, because n8n's native modules lack binaries for some versions, such as 25.
  */
 export function findNode24() {
   if (process.env.AGENT_SWARM_NODE) return at(process.env.AGENT_SWARM_NODE);
-  const major = Number.parseInt(process.version.slice(1), 10);
   const wanted = nodeRelease();
-  if (major === NEEDED || (major > NEEDED && !wanted)) return at(process.execPath);
-  return wanted && existsSync(cached(wanted)) ? at(cached(wanted)) : undefined;
+  if (!wanted) return at(process.execPath);
+  return existsSync(cached(wanted)) ? at(cached(wanted)) : undefined;
 }
 
 /** Downloads a Node.js release archive and unpacks it into `folder`. */
@@ -57,7 +54,7 @@ export async function node24() {
   await installedOnce(`node-${version}`, (partial) =>
     step(`Installing Node ${version} for n8n (200 MB)`, () => install(join(partial, 'node'))),
   ).catch((cause) => {
-    const remedy = `Install Node ${NEEDED} yourself, and run this command with it.`;
+    const remedy = `Install Node 24 yourself, and set AGENT_SWARM_NODE to its executable.`;
     throw new Error(`Cannot install Node ${version}: ${cause.message}\n${remedy}`, { cause });
   });
   return at(cached({ version }));

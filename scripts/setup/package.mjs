@@ -35,7 +35,8 @@ export async function main([to = repository]) {
  */
 async function createFile(to) {
   const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8'));
-  for (const field of ['scripts', 'devDependencies', 'overrides']) delete manifest[field];
+  for (const field of ['scripts', 'devEngines', 'devDependencies', 'overrides'])
+    delete manifest[field];
   const folder = await mkdtemp(join(tmpdir(), 'agent-swarm-package-'));
   const pack = async () => {
     for (const name of CONTENT) {

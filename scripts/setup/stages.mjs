@@ -61,7 +61,7 @@ export function platformFault(names) {
   const needsLinux = !names.includes('selection') && stages.some((stage) => stage.linux);
   if (!needsLinux || process.platform === 'linux') return undefined;
   return {
-    text: 'Linux, for the whole suite: use a node:24-bookworm container. Here, run npm test, or select files: npm run test:integration -- <file>',
+    text: 'Linux, for the whole suite: use a node:26-bookworm container. Here, run npm test, or select files: npm run test:integration -- <file>',
   };
 }
 

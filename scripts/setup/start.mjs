@@ -11,12 +11,12 @@
  * installation paths in `AGENT_SWARM_*` variables, which where.mjs prints.
  */
 import { readFileSync } from 'fs';
-import { nodeRelease } from './nodeRelease.mjs';
+import { nodeRelease, TOOLS_NODE } from './nodeRelease.mjs';
 
-const { engines } = JSON.parse(
+const { devEngines } = JSON.parse(
   readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
 );
-const [oldest] = /\d+\.\d+/.exec(engines.node);
+const [oldest] = /\d+/.exec(devEngines.runtime.version);
 
 /**
  * Reports a problem if this Node version is too old. The suggested fix unpacks a newer Node into the home folder and
@@ -25,7 +25,7 @@ const [oldest] = /\d+\.\d+/.exec(engines.node);
 export function nodeFault(command, version = process.versions.node) {
   if (version.localeCompare(oldest, 'en', { numeric: true }) >= 0) return undefined;
   const text = `Node ${oldest} or newer: this is ${version}`;
-  const newer = nodeRelease();
+  const newer = nodeRelease(TOOLS_NODE);
   if (!newer) return { text };
   const paste = `curl -fsS ${newer.url} | tar -xzC ~ && PATH=~/${newer.name}/bin:$PATH ${command}`;
   return { text, paste };

@@ -49,13 +49,13 @@ test('an outdated Node version is rejected with a command that installs a newer 
   const { nodeFault } = jest.requireActual<{ nodeFault(command: string, version: string): object }>(
     moduleOf('start'),
   );
-  for (const version of ['20.19.0', '22.0.0', '100.0.0']) {
+  for (const version of ['26.0.0', '26.15.1', '100.0.0']) {
     expect(nodeFault('npm test', version)).toBeUndefined();
   }
-  expect(nodeFault('npm test', '20.9.0')).toEqual({
-    text: 'Node 20.19 or newer: this is 20.9.0',
+  expect(nodeFault('npm test', '24.16.0')).toEqual({
+    text: 'Node 26 or newer: this is 24.16.0',
     paste: expect.stringMatching(
-      /^curl -fsS https:\/\/nodejs\.org\/dist\/v24\S+ \| tar -xzC ~ && PATH=\S+ npm test$/,
+      /^curl -fsS https:\/\/nodejs\.org\/dist\/v26\S+ \| tar -xzC ~ && PATH=\S+ npm test$/,
     ),
   });
 });
@@ -212,7 +212,7 @@ describe('the choice of RabbitMQ and Redis servers', () => {
  * exports of the set-up as `setup`, and no programs except for the mocks in the test's folder.
  */
 async function simulate(system: string, code: string, more: Env = {}): Promise<unknown> {
-  const [platform, arch, node = '24.16.0'] = system.split(' ');
+  const [platform, arch] = system.split(' ');
   const modules = ['places', 'stages', 'programs', 'missing', 'start', 'node24', 'prepare'];
   const source = `
     import fs from 'node:fs';
@@ -224,7 +224,7 @@ async function simulate(system: string, code: string, more: Env = {}): Promise<u
     fs.readFileSync = (path, ...rest) => path === '/etc/os-release' ? 'ID=ubuntu' : readFileSync(path, ...rest);
     fs.statfsSync = () => ({ bavail: 1e12, bsize: 1 });
     syncBuiltinESMExports();
-    for (const [name, value] of Object.entries(${JSON.stringify({ platform, arch, version: `v${node}` })})) {
+    for (const [name, value] of Object.entries(${JSON.stringify({ platform, arch })})) {
       Object.defineProperty(process, name, { value });
     }
     console.log(JSON.stringify((await ${code}) ?? null));`;
@@ -326,13 +326,13 @@ test('a program from conda-forge is planned if micromamba is installed, and othe
 test.each(['guarantees', 'demo', 'e2e'])(
   'on Windows, the stage %s asks for WSL and nothing else',
   async (stage) => {
-    const report = await reportOn('win32 x64 22.12.0', [stage]);
+    const report = await reportOn('win32 x64', [stage]);
     expect(report).toMatch(/^Missing:\n.*WSL 2.*\nRun this:\n +wsl --install.*$/);
   },
 );
 
 test('on Windows, nothing is missing for building the package', async () => {
-  expect(await reportOn('win32 x64 22.12.0', ['unit'])).toBe('');
+  expect(await reportOn('win32 x64', ['unit'])).toBe('');
 });
 
 test.each([
@@ -349,11 +349,9 @@ test.each([
 );
 
 test.each([
-  ['linux x64 22.12.0', false],
-  ['linux x64 24.0.0', true],
-  ['linux x64 25.8.2', false],
-  ['darwin arm64 26.1.0', false],
-  ['freebsd x64 26.1.0', true],
+  ['linux x64', false],
+  ['darwin arm64', false],
+  ['freebsd x64', true],
 ])('on %s, whether n8n runs on the same Node as the set-up is %s', async (system, isSame) => {
   expect(await simulate(system, 'setup.findNode24()?.bin')).toBe(isSame ? process.execPath : null);
 });
@@ -371,7 +369,7 @@ describe('preparing the demo', () => {
   ])('selects a working expression engine if isolated-vm %s', async (_case, source, engine) => {
     await file('n8n/node_modules/sqlite3/build/Release/node_sqlite3.node');
     await file('n8n/node_modules/isolated-vm/index.js', source);
-    const env = { AGENT_SWARM_N8N: at('n8n') };
+    const env = { AGENT_SWARM_N8N: at('n8n'), AGENT_SWARM_NODE: process.execPath };
     const found = (await simulate('darwin x64', `setup.prepare('demo')`, env)) as Env;
     expect(found.AGENT_SWARM_EXPRESSION_ENGINE).toBe(engine);
   });
@@ -383,7 +381,7 @@ describe('preparing the demo', () => {
     if (isDownloaded) await script('micromamba', 'exit 0');
     const offline = `globalThis.fetch = () => Promise.reject(new Error('fetch failed'))`;
     const code = `(${offline}, setup.prepare('demo').catch((error) => error.message))`;
-    const message = await simulate('linux x64 22.12.0', code);
+    const message = await simulate('linux x64', code);
     expect(existsSync(at('npm was run'))).toBe(false);
     expect(message).toMatch(/^Cannot install Node.*\nInstall Node 24/);
   });

@@ -5,7 +5,6 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 import { copySources, withoutOuterNpm } from '../releases/manualInstall';
-import { node24 } from '../process/programs';
 import { temporaryFolder } from '../process/temporaryFolder';
 
 const ROOT = resolve(__dirname, '../../..');
@@ -24,7 +23,7 @@ export interface Image {
 export async function buildImage(dockerfile: string, root: string): Promise<Image> {
   const text = await readFile(join(ROOT, dockerfile), 'utf8');
   const below = (folder: string, line: string) => line.replace(/(?<=^|[ :])\//g, `${folder}/`);
-  const PATH = `${dirname(node24())}:${process.env.PATH ?? ''}`;
+  const PATH = `${dirname(process.execPath)}:${process.env.PATH ?? ''}`;
   const env = { ...withoutOuterNpm(process.env), PATH, npm_config_prefer_offline: 'true' };
   const stage = await temporaryFolder('stage');
   try {
