@@ -38,7 +38,7 @@ const CHECKS = {
     ...['--incremental', '--tsBuildInfoFile', KNOWN_TYPES],
   ]),
   lint: inTurn(
-    [tool('dependency-cruiser/bin/dependency-cruise.mjs'), 'src', 'nodes', 'credentials'],
+    [tool('dependency-cruiser/bin/dependency-cruiser.mjs'), 'src', 'nodes', 'credentials'],
     // The gate omits some rules, which leaves their suppressions unused.
     [NODE, tool('eslint/bin/eslint.js'), '.', '--pass-on-unpruned-suppressions'],
   ),

@@ -61,7 +61,7 @@ test('lint rejects every import that does not point to a lower architectural lay
     }
     write('nodes/lib/n8nInternals/access/context.ts', 'export const value = 1;\n');
     for (const [file, text] of IMPORTS) write(file, text);
-    const program = join(ROOT, 'node_modules/dependency-cruiser/bin/dependency-cruise.mjs');
+    const program = join(ROOT, 'node_modules/dependency-cruiser/bin/dependency-cruiser.mjs');
     const args = [program, '--config', join(ROOT, '.dependency-cruiser.mjs'), 'src', 'nodes'];
     const { status, stdout } = spawnSync(process.execPath, args, {
       cwd: tree,
