@@ -67,8 +67,7 @@ export async function runJest(
       const options = ['--ci', ...PARTS[part], '--json', `--outputFile=${file}`];
       // The tests start n8n and its engine dozens of times. With this cache, Node compiles their modules only once.
       const cache = { NODE_COMPILE_CACHE: join(results, 'compiled') };
-      const bin = found.AGENT_SWARM_NODE ?? process.execPath;
-      const [command, ...all] = enter([bin, JEST, ...options, ...args]);
+      const [command, ...all] = enter([process.execPath, JEST, ...options, ...args]);
       const code = await runVisibly(command, all, {
         cwd: repository,
         env: { ...isolatedEnvironment(), ...cache, ...found, ...env },

@@ -14,7 +14,6 @@ import { planServers } from './servers.mjs';
  */
 const STAGES = {
   unit: {},
-  node24: { node: true },
   repository: { node: true, tools: ['compose', 'actionlint'], linux: true },
   guarantees: { servers: true },
   demo: { node: true, n8n: true, servers: true },

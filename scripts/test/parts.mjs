@@ -71,12 +71,10 @@ const install = {
 function suite({ isGate }) {
   // jest.config.cjs, eslint.config.mjs and test/support/jest/seed.ts read this variable.
   const env = { AGENT_SWARM_GATE: isGate ? '1' : '' };
-  const all = (name, needs) => tests(name, [], { env, needs });
-  // The gate uses the Node that runs n8n. The whole suite uses the caller's Node, to cover that version too.
-  const unit = all('unit', isGate ? 'node24' : 'unit');
+  const all = (name) => tests(name, [], { env });
   return [
     [install, check('build'), check('types')],
-    [all('integration'), unit, all('repository'), check('format')],
+    [all('integration'), all('unit'), all('repository'), check('format')],
     [all('e2e'), check('lint', env)],
   ];
 }
