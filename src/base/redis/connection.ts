@@ -124,7 +124,7 @@ export function useLogin(client: RedisConnection, settings: RedisSettings): void
     Object.assign(client.options, login);
     return;
   }
-  // ioredis copies `redisOptions` for each Cluster node that it discovers. Update the original and all existing copies.
+  // Each node has its own copy of the login. `openCluster` gives later nodes the one in `redisOptions`.
   Object.assign(client.options.redisOptions ?? {}, login);
   for (const node of client.nodes()) Object.assign(node.options, login);
 }
@@ -177,7 +177,12 @@ function openCluster(settings: Extract<RedisSettings, { kind: 'cluster' }>): Clu
     // Pass host names through unresolved: one failed lookup would fail all nodes, and TLS verification needs the names.
     dnsLookup: (name, done) => done(null, name),
   });
-  cluster.on('+node', catchAskingErrors);
+  cluster.on('+node', (node: Redis) => {
+    // ioredis gives a new node the login with which the client was created, even if `useLogin` has replaced it.
+    const { username, password } = cluster.options.redisOptions ?? {};
+    Object.assign(node.options, { username, password });
+    catchAskingErrors(node);
+  });
   return cluster;
 }
 

@@ -4,6 +4,7 @@ import { Redis } from 'ioredis';
 import { retryWhileUnavailable } from '../../../../src/base/core/retryWhileUnavailable';
 import { redisSchema, type RedisSettings } from '../../../../src/base/domain/settings';
 import { RedisClient } from '../../../../src/base/redis/client';
+import { openClient, useLogin } from '../../../../src/base/redis/connection';
 import { startRedisCluster } from '../../../support/servers/redisCluster';
 import { startSentinelSet } from '../../../support/servers/redisSentinel';
 import { expectNotified, GREET, outcomeOf } from '../../../support/network/redisTraffic';
@@ -95,3 +96,17 @@ test.each([
     await stop();
   },
 );
+
+test('a Cluster client uses its new login for the nodes that it discovers afterwards', async () => {
+  const { settings, changePassword, stop } = await startCluster();
+  const client = openClient(settings);
+  try {
+    await changePassword();
+    useLogin(client, { ...settings, password: 'new' });
+    await client.connect();
+    expect(await client.set('key', 'value')).toBe('OK');
+  } finally {
+    client.disconnect();
+    await stop();
+  }
+});
