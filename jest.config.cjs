@@ -2,7 +2,7 @@ const { AGENT_SWARM_GATE: isGate, AGENT_SWARM_TEST_BROKER: broker } = process.en
 /** The matrix tries other versions of n8n in regular mode, also with files that are named for queue mode. */
 const queueFiles = process.env.AGENT_SWARM_TEST_MODE === 'single' ? [] : ['queue'];
 
-/** Test libraries without a CommonJS build, which Jest must convert. */
+/** The test library that ships only as an ES module. Jest converts it to CommonJS, as it does our own files. */
 const ES_MODULES = 'fast-check';
 
 const support = (file) => `<rootDir>/test/support/jest/${file}`;

@@ -1,6 +1,6 @@
 /** The Node that runs n8n in tests. The oldest supported n8n accepts no newer major version. */
 const N8N_NODE = '24.16.0';
-/** The Node that is offered to a user whose own is too old for this repository's commands. */
+/** The Node version that the set-up suggests if the user's version is too old to build and test the package. */
 export const TOOLS_NODE = '26.15.1';
 const PLATFORMS = ['linux-x64', 'linux-arm64', 'darwin-x64', 'darwin-arm64'];
 

@@ -39,7 +39,7 @@ const CHECKS = {
   ]),
   lint: inTurn(
     [tool('dependency-cruiser/bin/dependency-cruiser.mjs'), 'src', 'nodes', 'credentials'],
-    // The gate omits some rules, which leaves their suppressions unused.
+    // The gate omits some rules, so their entries in eslint-suppressions.json go unused. That must not fail the check.
     [NODE, tool('eslint/bin/eslint.js'), '.', '--pass-on-unpruned-suppressions'],
   ),
   format: inTurn([tool('prettier/bin/prettier.cjs'), '--check', '--cache', '.']),

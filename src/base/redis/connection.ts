@@ -24,7 +24,8 @@ function baseOptions(settings: RedisSettings): RedisOptions {
   return {
     ...loginOf(settings),
     ...(tls && { tls: tlsOptions(tls) }),
-    // RESP3 needs the command HELLO, which a proxy in front of Redis may refuse.
+    // Use version 2 of the Redis protocol. Version 3, the default of ioredis, starts with the command HELLO, which a
+    // proxy in front of Redis may refuse.
     protocol: 2,
     lazyConnect: true,
     connectTimeout: settings.connectTimeoutMs,
@@ -124,7 +125,8 @@ export function useLogin(client: RedisConnection, settings: RedisSettings): void
     Object.assign(client.options, login);
     return;
   }
-  // Each node has its own copy of the login. `openCluster` gives later nodes the one in `redisOptions`.
+  // A Cluster client has one connection per node, each with its own copy of the login. Update those that exist, and
+  // `redisOptions`, from which `openCluster` sets the login of each later connection.
   Object.assign(client.options.redisOptions ?? {}, login);
   for (const node of client.nodes()) Object.assign(node.options, login);
 }
@@ -178,7 +180,8 @@ function openCluster(settings: Extract<RedisSettings, { kind: 'cluster' }>): Clu
     dnsLookup: (name, done) => done(null, name),
   });
   cluster.on('+node', (node: Redis) => {
-    // ioredis gives a new node the login with which the client was created, even if `useLogin` has replaced it.
+    // ioredis would connect to this node with the client's original login, which fails after a password change. Use the
+    // current login, which `useLogin` stores in `redisOptions`.
     const { username, password } = cluster.options.redisOptions ?? {};
     Object.assign(node.options, { username, password });
     catchAskingErrors(node);
@@ -186,7 +189,10 @@ function openCluster(settings: Extract<RedisSettings, { kind: 'cluster' }>): Clu
   return cluster;
 }
 
-/** ioredis 6.2 does not await its ASKING command. If the node is gone, the unhandled rejection would crash the process. */
+/**
+ * Ignores failures of the ASKING command, which ioredis sends to a node while a Cluster slot migrates to it. ioredis 6.2
+ * does not await that command, so if the node is gone, the unhandled rejection would crash the process.
+ */
 function catchAskingErrors(node: Redis): void {
   const asking = node.asking.bind(node);
   node.asking = (async () => await asking().catch(() => undefined)) as typeof node.asking;
@@ -258,7 +264,7 @@ export class ConnectionState {
   close(): void {
     const events: EventEmitter = this.client;
     // Abort any late reconnect. A Cluster client that lost its connection twice in a row has two reconnect timers, and
-    // `disconnect` clears only one (from the source of ioredis 6.2).
+    // `disconnect` cancels only one of them (read in the source code of ioredis 6.2).
     events.on('connecting', () => this.client.disconnect());
     this.client.disconnect();
     this.wake();
