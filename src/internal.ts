@@ -96,6 +96,7 @@ export {
   dispatchSchema,
   type DispatchSettings,
   MAX_DELAY_MS,
+  MAX_FAIR_QUEUES,
   payloadSchema,
   redisSchema,
   type RedisSettings,

@@ -1,4 +1,11 @@
-import { conversationSchema, DAY_MS, HOUR_MS, MAX_BODY_BYTES, MINUTE_MS } from '../../src/internal';
+import {
+  conversationSchema,
+  DAY_MS,
+  HOUR_MS,
+  MAX_BODY_BYTES,
+  MAX_FAIR_QUEUES,
+  MINUTE_MS,
+} from '../../src/internal';
 import { field } from '../lib/forms/fields';
 import { returnFilesField } from '../lib/forms/fileOptions';
 import { itemShapeField } from '../lib/forms/itemShape';
@@ -246,7 +253,7 @@ const tenants = field.group('Tenants', {
   fairQueues: field.number(
     'Fair Queues',
     'Number of queues that tenants are hashed to, at least 2. They are consumed in turn, so that a large backlog does not hold up the tenants in other queues. 0 disables them.',
-    { max: 64, default: DEFAULTS.lanes, hint: 'With 2 or more, tenants take turns' },
+    { max: MAX_FAIR_QUEUES, default: DEFAULTS.lanes, hint: 'With 2 or more, tenants take turns' },
   ),
   tenantWeights: field.json(
     'Tenant Weights',

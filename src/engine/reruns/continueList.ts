@@ -64,11 +64,12 @@ export async function continueList(redis: RedisClient, run: NewRun): Promise<Lis
   const lifetimeMs = run.groups.reduce((longest, group) => Math.max(longest, group.lifetimeMs), 0);
   return await updateRunLog(redis, run.list, async (log): Promise<ListStart> => {
     const isOwn = ({ owner }: ListRun) => owner.name === run.owner.name;
-    const isShared = (other: ListRun) => Object.keys(other.rows).some((row) => wanted.has(row));
     if (startsOver) for (const [id, other] of log) if (!isOwn(other)) log.delete(id);
     const others = [...log].filter(([, other]) => !isOwn(other));
-    const states = await settleEnds(log, run, others, isShared);
-    const live = others.find(([id, other]) => states.get(id) === 'live' && isShared(other))?.[1];
+    const states = await settleEnds(log, run, others, wanted);
+    const live = others.find(
+      ([id, other]) => states.get(id) === 'live' && hasAnyOf(other, wanted),
+    )?.[1];
     if (live && !parent) {
       const sharedRows = rows.filter((row) => row in live.rows).length;
       return { kind: 'overlap', owner: live.owner, sharedRows };
@@ -108,8 +109,7 @@ export function withdrawResults(
 ): Promise<void> {
   const sent = new Set(rowsOf(run));
   return updateRunLog(redis, run.list, async (log) => {
-    const isShared = (other: ListRun) => Object.keys(other.rows).some((row) => sent.has(row));
-    const states = await settleEnds(log, run, [...log], isShared);
+    const states = await settleEnds(log, run, [...log], sent);
     const isKept = (row: string) => !sent.has(row);
     for (const [id, other] of log)
       if (states.get(id) !== 'live') log.set(id, withRows(other, isKept));
@@ -119,9 +119,12 @@ export function withdrawResults(
 const rowsOf = ({ groups }: Pick<NewRun, 'groups'>): string[] =>
   groups.flatMap((group) => group.rows);
 
+const hasAnyOf = (run: ListRun, rows: ReadonlySet<string>): boolean =>
+  Object.keys(run.rows).some((row) => rows.has(row));
+
 /**
  * Asks the host about the executions whose end is not in the log, and records those that have ended. A failed execution
- * that shares rows is checked again, because somebody may have retried it.
+ * that has any of `rows` is checked again, because somebody may have retried it.
  *
  * @returns the state of each run that was checked
  */
@@ -129,11 +132,11 @@ async function settleEnds(
   log: RunLog,
   { readState }: Pick<NewRun, 'readState'>,
   runs: readonly [string, ListRun][],
-  isShared: (run: ListRun) => boolean,
+  rows: ReadonlySet<string>,
 ): Promise<Map<string, OwnerState>> {
   const states = new Map<string, OwnerState>();
   for (const [id, run] of runs) {
-    if (run.end === 'succeeded' || (run.end === 'failed' && !isShared(run))) continue;
+    if (run.end === 'succeeded' || (run.end === 'failed' && !hasAnyOf(run, rows))) continue;
     const state = await readState(run.owner);
     states.set(id, state);
     // An execution that was deleted after the node's output may have succeeded.
@@ -161,7 +164,7 @@ async function takeResults(
   const runs = ids.map((id) => [id, log.get(id) as ListRun] as const);
   for (const [id, run] of runs.sort(([, one], [, other]) => other.number - one.number)) {
     const isWanted = (row: string) => open.has(row) && row in run.rows;
-    if (!Object.keys(run.rows).some(isWanted)) continue;
+    if (!hasAnyOf(run, open)) continue;
     const [execution = ''] = run.owner.executions.slice(-1);
     const offered = new Set<string>();
     for (const group of run.groups) {

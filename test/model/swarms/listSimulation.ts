@@ -63,7 +63,8 @@ const shareRows = (one: Execution, other: Execution) =>
 /**
  * Simulates the runs of one list. An execution enters the list and sends its rows one server call at a time, in a
  * process that can crash. The simulation checks that a row gets only its own result, of the current worker, that no
- * result reaches two successful executions or is taken after it was withdrawn, that live runs share no row, and that no finished row is lost.
+ * result reaches two successful executions or is taken after it was withdrawn, that live runs share no row, and that no
+ * finished row is lost.
  */
 export class ListSimulation extends Simulation {
   worker = 'version 0';
