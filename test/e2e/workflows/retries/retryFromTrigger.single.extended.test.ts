@@ -4,11 +4,11 @@ import { MODE } from '../../../support/n8n/mode';
 import type { Flow } from '../../../support/workflows/shapes';
 import { ai, core } from '../../../support/workflows/shapes/flow';
 import {
+  agentWithDocuments,
   bareAgent,
   calculator,
   chatModel,
   insertDocuments,
-  searchDocuments,
 } from '../../../support/workflows/shapes/steps';
 
 const { world, node, worker, run, reaches, cli, hook } = retrySteps(MODE, 4);
@@ -93,12 +93,7 @@ describe('with Failed Node, a retry starts at the trigger', () => {
       const task = await run('vectors', (made) => {
         insertDocuments(made);
         made.append(post(made, 'Store', [503]));
-        const root = bareAgent(made);
-        chatModel(made, root, { vendor: 'completions' });
-        const lookup = ai('Lookup', 'toolVectorStore', 1.1, { description: 'Invoices' });
-        const tool = made.attach(lookup, root, 'ai_tool');
-        chatModel(made, tool, { vendor: 'completions' });
-        searchDocuments(made, tool);
+        agentWithDocuments(made, { vendor: 'completions' });
       });
       expect(task).toMatchObject({ state: 'done', starts: ['unsaved_state'] });
     },

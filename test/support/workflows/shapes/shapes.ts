@@ -1,6 +1,7 @@
 import { ai, core, type Flow } from './flow';
 import {
   agent,
+  agentWithDocuments,
   approval,
   bareAgent,
   calculator,
@@ -219,14 +220,7 @@ const EMBEDDINGS = {
     const retriever = ai('Retriever', 'retrieverVectorStore', 1);
     searchDocuments(flow, flow.attach(retriever, root, 'ai_retriever'));
   }),
-  vectorStoreTool: shape(4, (flow) => {
-    const root = bareAgent(flow);
-    chatModel(flow, root);
-    const part = ai('Lookup', 'toolVectorStore', 1.1, { description: 'Invoices' });
-    const tool = flow.attach(part, root, 'ai_tool');
-    chatModel(flow, tool);
-    searchDocuments(flow, tool);
-  }),
+  vectorStoreTool: shape(4, (flow) => agentWithDocuments(flow)),
 };
 
 /**

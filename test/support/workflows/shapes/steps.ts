@@ -125,6 +125,16 @@ export function searchDocuments(flow: Flow, parent: string): void {
   embeddings(flow, flow.attach(vectorStore(flow, { mode: 'retrieve' }), parent, 'ai_vectorStore'));
 }
 
+/** Adds an agent that answers from the inserted documents through a Vector Store Question Answer Tool. */
+export function agentWithDocuments(flow: Flow, model: ModelOptions = {}): void {
+  const root = bareAgent(flow);
+  chatModel(flow, root, model);
+  const lookup = ai('Lookup', 'toolVectorStore', 1.1, { description: 'Invoices' });
+  const tool = flow.attach(lookup, root, 'ai_tool');
+  chatModel(flow, tool, model);
+  searchDocuments(flow, tool);
+}
+
 export function firstItem(flow: Flow): void {
   flow.append(core('First', 'limit', 1));
 }
