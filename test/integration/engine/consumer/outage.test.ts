@@ -135,6 +135,8 @@ test('no task is lost across repeated provider outages and a trigger restart', a
     await second.holds(0, { stage: 'running' });
     second.happened.length = 0;
     provider.spared = 5;
+    await second.event('outage_ended');
+    await untilDone(second, 5);
     await second.event('outage_began');
   }
   provider.status = 200;
