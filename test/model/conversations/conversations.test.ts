@@ -7,6 +7,7 @@ import { events, eventsWithDataLoss, runEnds } from './events';
 import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './simulation';
 import { makeRepeatable } from '../shared/randomEvents';
 import { openRealRedis, type RealRedis } from '../shared/redis';
+import type { Message } from '../shared/simulatedBroker';
 
 jest.mock('../../../src/base/rabbitmq/publisher', () =>
   jest.requireActual<object>('../shared/simulatedPublishers'),
@@ -193,6 +194,23 @@ describe('a conversation keeps its guarantees when', () => {
       await simulation.pass(LEASE_MS / 2);
       await simulation.work(simulation.processes.filter((process) => process !== first.process));
       simulation.send();
+    });
+  });
+
+  test('its task is purged during an execution, and the process crashes while it dead-letters the task', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      const [first] = simulation.executions as [Execution];
+      first.process.loseChannel();
+      simulation.purge(simulation.broker.ready[0] as Message);
+      await simulation.end(first, { kind: 'stopped', error: { name: 'Error', message: 'no' } });
+      while ((await simulation.data.hashOf(first.token.key)).state === 'running')
+        await simulation.step(first.process);
+      simulation.crash(first.process);
+      simulation.send();
+      await complete(simulation);
+      expect(simulation.executions).toHaveLength(2);
     });
   });
 

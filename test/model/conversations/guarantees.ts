@@ -91,6 +91,10 @@ export class Guarantees {
    */
   async verify(): Promise<void> {
     for (const check of this.pending.splice(0)) await check();
+    // A purged run has no message that RabbitMQ could redeliver, so a fault can leave it without its dead letter.
+    for (const message of this.inPurgedRuns) {
+      if ((await this.runOf(message))?.state === 'dead_lettered') this.ended.add(message);
+    }
     const carried = new Set(this.simulation.inBroker.flatMap(namesIn));
     for (const message of this.open) {
       const isKept = carried.has(message.name) || this.inPurgedRuns.has(message);

@@ -74,8 +74,10 @@ export class OwnersScenario {
     for (const at of [0, 1]) await observer.create(this.nameOf(at), {}, { ifThere: 'keep' });
     for (const each of steps) {
       this.time.now += each.kind === 'idle' ? 45 * MINUTE_MS : MINUTE_MS;
-      this.drop(({ endsAt = Infinity }) => endsAt <= this.time.now);
+      // Release 1.2.0 does not remove limits that have ended, so they are still stored when it writes.
+      if (each.kind !== 'update in 1.2.0') this.dropEnded();
       await this.step(each);
+      this.dropEnded();
       for (const [at, entries] of this.entries.entries()) {
         const state = await observer.state(this.nameOf(at));
         const owners = await observer.owners(this.nameOf(at));
@@ -157,6 +159,10 @@ export class OwnersScenario {
   private set(at: number, entry: Entry, replaces: (old: Entry) => boolean): void {
     this.drop(replaces, at);
     this.entries[at]?.push(entry);
+  }
+
+  private dropEnded(): void {
+    this.drop(({ endsAt = Infinity }) => endsAt <= this.time.now);
   }
 
   /** Removes the matching entries from one rate limit, or from both. */
