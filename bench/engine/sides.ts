@@ -62,7 +62,8 @@ async function amqplib({ brokerUrl, inFlight }: Given): Promise<Side> {
     async work(queue, messages) {
       const channel = await connection.createChannel();
       await channel.prefetch(inFlight);
-      const taken = await new Promise<Taken>((resolve, reject) => {
+      // The channel stays open, because closing it can requeue messages whose acks the queue has not yet applied.
+      return await new Promise<Taken>((resolve, reject) => {
         const stop = startClock();
         let acked = 0;
         const onMessage: Parameters<typeof channel.consume>[1] = (message) => {
@@ -72,8 +73,6 @@ async function amqplib({ brokerUrl, inFlight }: Given): Promise<Side> {
         };
         channel.consume(queue, onMessage).catch(reject);
       });
-      await channel.close();
-      return taken;
     },
   };
 }
