@@ -10,9 +10,10 @@
  *
  * Requests are sent on schedule without waiting for earlier responses, and latency is measured from the scheduled time.
  * The variants alternate for `rounds` rounds. One warm-up round comes first, because a freshly started n8n takes
- * seconds to respond.
+ * seconds to respond. A run fails if even `empty` takes longer than the interval between requests, because it would
+ * measure a backlog.
  *
- * Arguments: --rate 20 (per second) --seconds 20 (per variant and round) --rounds 3 --json (print only the result)
+ * Arguments: --rate 5 (per second) --seconds 20 (per variant and round) --rounds 3 --json (print only the result)
  */
 import { performance } from 'node:perf_hooks';
 
@@ -25,7 +26,7 @@ import { machine, readOptions, rounded } from './shared/benchmark';
 import { atConstantRate } from './shared/constantRate';
 import { publishWebhooks } from './shared/webhooks';
 
-const { rate, seconds, rounds, say } = readOptions({ rate: 20, seconds: 20, rounds: 3 });
+const { rate, seconds, rounds, say } = readOptions({ rate: 5, seconds: 20, rounds: 3 });
 
 const VARIANTS = ['dispatch', 'bounded', 'builtin', 'empty'] as const;
 type Variant = (typeof VARIANTS)[number];
@@ -78,6 +79,9 @@ async function main(): Promise<void> {
     }
     const of = (variant: Variant, share: number) =>
       rounded(median(taken[variant].map((latencies) => quantile(latencies, share))));
+    if (of('empty', 0.5) > 1000 / rate) {
+      throw new Error(`n8n cannot keep up with ${rate} requests per second. Lower --rate.`);
+    }
     const ratio = (variant: Variant, share: number) =>
       rounded(of(variant, share) / of('builtin', share), 2);
     const latencies = VARIANTS.map((variant) => [
