@@ -110,11 +110,13 @@ class Chaos {
     const ended = Date.now();
     await this.publish(count - before);
     const sending = this.senders?.sendRound();
-    const resuming = this.flowing(({ fence, at }) => (fence === 0 ? at : leasedAt(fence)) > ended);
-    const [flows] = await Promise.all([resuming, sending]);
-    const seconds = flows ? rounded((Date.now() - ended) / 1000) : null;
+    const resuming = this.flowing(
+      ({ fence, at }) => (fence === 0 ? at : leasedAt(fence)) > ended,
+    ).then((flows) => (flows ? rounded((Date.now() - ended) / 1000) : null));
+    const [seconds] = await Promise.all([resuming, sending]);
     this.resumeS[fault] = seconds;
-    const again = flows ? `working again ${seconds} s after its end` : 'not working again';
+    const again =
+      seconds === null ? 'not working again' : `working again ${seconds} s after its end`;
     this.say(`${fault}: ${again}; ${this.world.recorder.effects.size} effects so far`);
     await this.senders?.measureQueues();
   }
