@@ -45,7 +45,7 @@ export function faults(own: Results['chaos'], builtin: Results['chaosBuiltin']):
         ['Repeated side effects', own.effects_twice, builtin.effects_twice],
         ['Repeated LLM requests', own.llm_calls_twice, builtin.llm_calls_twice],
       ),
-      "The repeats of n8n's trigger are not all caused by the faults. It does not deduplicate, and it requeues a failed message immediately, so permanently failing tasks loop for the whole run.",
+      "The repeats of n8n's trigger are not all caused by the faults. It does not deduplicate, and it requeues a failed message immediately, so permanently failing tasks loop until RabbitMQ 4 drops them at its default limit of 20 deliveries. They count as lost, because the queue has no dead-letter exchange.",
       'The next table shows the time from the end of each fault to the next execution, and the repeats that the fault caused with Agent Swarm Trigger. [Delivery guarantees](behaviour/guarantees.md) explains them.',
       table(
         [
