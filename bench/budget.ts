@@ -93,7 +93,8 @@ async function main(): Promise<void> {
     };
     const misses = [
       held.spent_usd > limit + REQUEST_USD && 'the spend exceeds the documented bound',
-      released.rejected_executions > PREFETCH && 'executions did not stop within one prefetch',
+      Math.max(held.rejected_executions, released.rejected_executions) > PREFETCH &&
+        'executions did not stop within one prefetch',
       released.dead_letters > 0 && 'tasks were dead-lettered',
       (released.finished_once < tasks || released.requests !== tasks) && 'a task ran twice',
     ].filter(Boolean);

@@ -167,8 +167,8 @@ export interface Results {
   > & { settings: Figures<'size_mb'> };
   budget: {
     settings: Figures<'tasks' | 'covered' | 'prefetch'>;
-    held: Figures<'limit_usd' | 'spent_usd'>;
-    released: Figures<'rejected_executions' | 'dead_letters' | 'finished_once'>;
+    held: Figures<'rejected_executions' | 'limit_usd' | 'spent_usd'>;
+    released: Figures<'dead_letters' | 'finished_once'>;
   };
   cancel: Figures<'waiting' | 'executions_after' | 'later_task_ms'> & {
     settings: Figures<'prefetch'>;
