@@ -12,7 +12,7 @@ export function headlines(all: AllMeasured): string[] {
   return [
     'For each row, an agent calls a tool and a mail is sent, with a **mock provider** on two cores. Agent Swarm has its default settings. The batches and the sub-workflows are paced by hand, with full knowledge of the provider.',
     ...listSummary(all),
-    'A hand-tuned workflow can be faster, but you must tune it, and start it again after a crash. With a fast model and no rate limit, the CPU sets the pace, and one execution per row costs much more than one per batch.',
+    'The figures are medians: with Agent Swarm too, a crash can repeat a mail that is being sent at that moment. A hand-tuned workflow can be faster, but you must tune it, and start it again after a crash. With a fast model and no rate limit, the CPU sets the pace, and one execution per row costs much more than one per batch.',
     `In a run of ${formatted(sent)} tasks and chat messages${onRelease(all.chaos)} with ${Object.keys(faults).length} injected faults, such as killed servers and cut connections, Agent Swarm lost ${counted(lost, 'task')} and repeated ${counted(repeated, 'side effect')}. With a rate limit that it had to learn from response headers${onRelease(all.metering)}, it used ${percent(used)} of the limit, and ${percent(rejected)} of its requests were rejected. [Benchmarks](docs/reference/benchmarks.md) has the methods.`,
   ];
 }
