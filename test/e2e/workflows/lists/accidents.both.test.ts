@@ -1,7 +1,7 @@
 import { withRedis } from '../../../../src/base/redis/client';
 import { cancelWholeSwarm } from '../../../../src/operations/swarmTree/cancel';
 import { eventually } from '../../../support/time/until';
-import { answers, everySeconds, numbered, PARALLEL, swarmOf, took, useLists } from './listWorld';
+import { answers, numbered, PARALLEL, swarmOf, took, useLists } from './listWorld';
 
 /* After each accident, one more run writes every row, and pays twice only for the rows that were in flight. */
 
@@ -55,7 +55,8 @@ test.concurrent('a second run of the same rows sends nothing, and links to the f
 });
 
 test.concurrent('scheduled runs that overlap pay for each row once', async () => {
-  const list = await publishList('overlapping', { start: everySeconds(2) }, { holdsAbove: 2 });
+  const list = await publishList('overlapping', {}, { holdsAbove: 2 });
+  await list.schedule();
   const refused = await list.scheduled(2);
   expect(refused.map(({ error }) => error)).toEqual(
     refused.map(() => expect.stringContaining('is still running') as string),

@@ -132,6 +132,10 @@ export function useLists() {
     await world.plain.waitForConsumers(queue, 1);
     const start = async (workflow = id) =>
       String((await api.runManually(workflow, 'Start')).executionId);
+    const edit = async (canvas: Canvas) => {
+      await api.activate(await api.updateWorkflow(id, draftOf({ ...first, ...canvas })));
+      await world.plain.waitForConsumers(queue, 1);
+    };
     const payments = () =>
       [...world.witness.counts()].filter(([key]) => key.startsWith(`${queue}:pay:`));
     const paid = () => payments().reduce((sum, [, count]) => sum + count, 0);
@@ -159,10 +163,12 @@ export function useLists() {
         script.holdsAbove = Infinity;
         for (const resolve of script.held.splice(0)) resolve();
       },
-      async edit(canvas: Canvas) {
-        await api.activate(await api.updateWorkflow(id, draftOf({ ...first, ...canvas })));
-        await world.plain.waitForConsumers(queue, 1);
-      },
+      edit,
+      /**
+       * Starts a run every two seconds, until the next `edit`. A schedule in the first publication could fire before
+       * the trigger has created the queue.
+       */
+      schedule: () => edit({ start: everySeconds(2) }),
       async stop(execution: string) {
         await api.executionEnd(execution);
         await api.stopExecution(execution);
@@ -191,7 +197,7 @@ export function useLists() {
   return { world, publishList, endOf };
 }
 
-export const everySeconds = (secondsInterval: number): NodeDraft =>
+const everySeconds = (secondsInterval: number): NodeDraft =>
   builtIn('Start', 'scheduleTrigger', 1.2, {
     rule: { interval: [{ field: 'seconds', secondsInterval }] },
   });

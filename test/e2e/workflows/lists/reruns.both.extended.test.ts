@@ -4,7 +4,7 @@ import { replay } from '../../../../src/engine/deadLetters/replay';
 import { builtIn, draft, inTurn, publish } from '../../../support/nodes/workflowNodes';
 import { eventually, untilWithBackoff } from '../../../support/time/until';
 import { parallelNode, rowsNode } from '../../../support/workflows/editorRuns';
-import { answers, brokerOf, everySeconds, numbered, PARALLEL, took, useLists } from './listWorld';
+import { answers, brokerOf, numbered, PARALLEL, took, useLists } from './listWorld';
 
 /* Between which runs results pass, and what counts as a success or as another worker. */
 
@@ -113,11 +113,8 @@ test.concurrent(
 );
 
 test.concurrent('a schedule whose write-back keeps failing takes each result once', async () => {
-  const list = await publishList(
-    'hourly',
-    { ...TWO, start: everySeconds(2) },
-    { writes: () => 500 },
-  );
+  const list = await publishList('hourly', TWO, { writes: () => 500 });
+  await list.schedule();
   const kinds = await untilWithBackoff('Four runs', async () => {
     const runs = (await list.scheduled(4)).filter(({ error }) => !error?.includes('still running'));
     const found = runs.map(({ hints }) =>
