@@ -2,8 +2,8 @@ const { AGENT_SWARM_GATE: isGate, AGENT_SWARM_TEST_BROKER: broker } = process.en
 /** The matrix tries other versions of n8n in regular mode, also with files that are named for queue mode. */
 const queueFiles = process.env.AGENT_SWARM_TEST_MODE === 'single' ? [] : ['queue'];
 
-/** The test library that ships only as an ES module. Jest converts it to CommonJS, as it does our own files. */
-const ES_MODULES = 'fast-check';
+/** The libraries that ship only as ES modules. Jest converts them to CommonJS, as it does our own files. */
+const ES_MODULES = '(?:commander|fast-check|hono)';
 
 const support = (file) => `<rootDir>/test/support/jest/${file}`;
 const servers = (name) => ({

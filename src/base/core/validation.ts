@@ -5,6 +5,15 @@ import { ValidationError } from './errors';
 /** An integer from `min` to `max`. */
 export const integer = (min: number, max: number) => z.int().min(min).max(max);
 
+const WITH_SECONDS = z.regexes.datetime({ offset: true });
+const WITHOUT_SECONDS = z.regexes.datetime({ offset: true, precision: -1 });
+
+export const isTimestamp = (text: string): boolean =>
+  WITH_SECONDS.test(text) || WITHOUT_SECONDS.test(text);
+
+/** An ISO 8601 time with a time zone. Unlike in `z.iso.datetime`, the seconds are optional. */
+export const timestamp = (error: string) => z.string(error).refine(isTimestamp, error);
+
 /** @throws ValidationError naming the first invalid field */
 export function readSettings<S extends z.ZodType>(schema: S, given: unknown): z.output<S> {
   return readFields(schema, given, (field) => `Set ${field} to a valid value.`);

@@ -4,7 +4,7 @@ import { z } from 'zod/v4';
 import { findProblem, MAX_LEVELS, PROTO } from '../core/depth';
 import { type Json, type JsonObject, isObject } from '../core/json';
 import { sha256 } from '../core/sha256';
-import { describeIssue } from '../core/validation';
+import { describeIssue, timestamp } from '../core/validation';
 import { cleanText, isBlank, textIn } from '../core/values/text';
 import { asNumber } from '../core/values/numbers';
 import { secondsToMs, utcTimeIn } from '../core/values/dates';
@@ -43,9 +43,7 @@ const fields = z.looseObject({
   tenant: z.string().min(1).max(255).nullish(),
   group_id: z.string().min(1).max(255).nullish(),
   /** An ISO 8601 time. A task delivered after this time is dead-lettered without running. */
-  deadline: z.iso
-    .datetime({ offset: true, error: 'is not a timestamp such as 2030-01-31T12:00:00Z' })
-    .nullish(),
+  deadline: timestamp('is not a timestamp such as 2030-01-31T12:00:00Z').nullish(),
   estimate: z
     .looseObject({
       requests: count.optional(),
@@ -67,13 +65,14 @@ const fields = z.looseObject({
  * The message that carries a task. Only `task_id` and `intent` are required, so that any producer in any language
  * can publish; unknown fields pass through untouched.
  */
-export const taskBodySchema = fields.check(({ value, issues }) => {
-  // Detect a top-level `__proto__` field. zod has already made a shallow copy of the object, which turns such a field
-  // into the copy's prototype.
-  const isPlain = Object.getPrototypeOf(value) === Object.prototype;
-  const message = isPlain ? findProblem(value, '__proto__', MAX_LEVELS) : PROTO;
-  if (message !== undefined) issues.push({ code: 'custom', message, input: value });
-});
+export const taskBodySchema = z
+  // zod silently drops a top-level `__proto__` field when it copies the object.
+  .custom((value) => !isObject(value) || !Object.hasOwn(value, '__proto__'), PROTO)
+  .pipe(fields)
+  .check(({ value, issues }) => {
+    const message = findProblem(value, '__proto__', MAX_LEVELS);
+    if (message !== undefined) issues.push({ code: 'custom', message, input: value });
+  });
 
 export type TaskBody = z.infer<typeof fields>;
 

@@ -2,6 +2,7 @@ import type { Format } from 'ajv';
 import { fullFormats } from 'ajv-formats/dist/formats';
 import { z } from 'zod/v4';
 
+import { isTimestamp } from '../core/validation';
 import { urlIn } from '../core/values/urls';
 
 type Formats = Readonly<Record<string, Format>>;
@@ -18,15 +19,12 @@ function matches(format: Format, text: string): boolean {
 const international = (format: Format) => (text: string) =>
   matches(format, text.replace(/[^\p{ASCII}\s]/gu, 'a'));
 
-const withoutSeconds = z.iso.datetime({ offset: true, precision: -1 });
-
 /** Checks the `uri` format, also accepting unencoded URLs such as `https://de.wikipedia.org/wiki/Köln`. */
 const uri = (text: string) => urlIn(text) !== undefined || matches(fullFormats.uri, text);
 
 /** The formats that are always checked, whatever the node version. Other formats require `ASSERT_FORMATS`. */
 export const BASIC_FORMATS: Formats = {
-  'date-time': (text: string) =>
-    matches(fullFormats['date-time'], text) || withoutSeconds.safeParse(text).success,
+  'date-time': (text: string) => matches(fullFormats['date-time'], text) || isTimestamp(text),
   date: fullFormats.date,
   email: fullFormats.email,
   uri,

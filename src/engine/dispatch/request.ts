@@ -9,7 +9,7 @@ import { MAX_TEXT, TRACEPARENT } from '../../base/domain/message';
 import { HEADER } from '../../base/domain/names';
 import { amqpName, MAX_DELAY_MS, shortString } from '../../base/domain/settings';
 import { currentTime } from '../../base/core/time';
-import { describeIssue } from '../../base/core/validation';
+import { describeIssue, timestamp } from '../../base/core/validation';
 import { fingerprint, type Identity, isTooEarly, type TaskBody } from '../../base/domain/taskBody';
 import { isObject, type JsonObject } from '../../base/core/json';
 import { cleanText } from '../../base/core/values/text';
@@ -20,15 +20,18 @@ import { roundDelay } from '../../base/rabbitmq/delayQueues';
 /** The ways to decide whether two dispatched tasks are duplicates. See {@link idempotencyKey}. */
 const DEDUPLICATE_BY = ['content', 'task_id', 'custom'] as const;
 
+/** Counts UTF-16 units, as a trigger does for a key. zod's `max` counts code points, and would accept a longer key. */
 const text = (longest: number) =>
-  z.string().min(1, 'is empty').max(longest, `is longer than ${longest} characters`);
+  z
+    .string()
+    .min(1, 'is empty')
+    .refine(({ length }) => length <= longest, `is longer than ${longest} characters`);
 
-const time = z.iso.datetime({
-  offset: true,
-  error: 'is not an ISO 8601 timestamp with a time zone',
-});
+const time = timestamp('is not an ISO 8601 timestamp with a time zone');
 
-const wholeNumber = z.int('is not a whole number').min(0);
+const wholeNumber = z
+  .int({ error: ({ code }) => (code === 'invalid_type' ? 'is not a whole number' : undefined) })
+  .min(0);
 
 /** Rejects objects with a `toJSON` method: a Date, for example, would be serialised as a string. */
 const plainObject = z.custom<JsonObject>(

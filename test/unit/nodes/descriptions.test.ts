@@ -2,6 +2,9 @@ import { type INode, isExpression, Workflow } from 'n8n-workflow';
 
 import { flattenFields } from '../../../nodes/lib/forms/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodes/nodeTypes';
+import { enableExpressions } from '../../support/nodes/expressions';
+
+beforeAll(enableExpressions);
 
 test.each(NODE_TYPES)(
   '$description.displayName can test its credentials',

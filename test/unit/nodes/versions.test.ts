@@ -20,6 +20,9 @@ import {
   releasesSince,
   unpackRelease,
 } from '../../support/releases/release';
+import { enableExpressions } from '../../support/nodes/expressions';
+
+beforeAll(enableExpressions);
 
 test.each(NODE_TYPES)('a new $description.displayName node gets version 5', ({ description }) => {
   // The editor uses `defaultVersion`, or else the last entry of `version`.

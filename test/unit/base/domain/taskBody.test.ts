@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { canonicalize } from 'json-canonicalize';
 
-import { fingerprint } from '../../../../src/base/domain/taskBody';
+import { fingerprint, readTaskBody } from '../../../../src/base/domain/taskBody';
 
 /** Generates strings, including lone surrogates, which JSON can encode but UTF-8 cannot. */
 const text = fc.oneof(
@@ -43,3 +43,18 @@ test('task fingerprints stay the same across releases', () => {
     'ce9b1e5c3c44455dfc2f6a180fecc8da182db402e0c12424d013b36b8d099557',
   );
 });
+
+test.each(['2030-01-31T12:00Z', '2030-01-31T12:00+01:00', '2030-01-31T12:00:00.5Z'])(
+  'a message may have the deadline %s',
+  (deadline) => {
+    expect(readTaskBody({ task_id: 'a', intent: 'b', deadline }).data).toMatchObject({ deadline });
+  },
+);
+
+test.each(['"__proto__":{"a":1}', '"__proto__":null', '"data":{"__proto__":1}'])(
+  'a message with %s is rejected',
+  (field) => {
+    const { error } = readTaskBody(JSON.parse(`{"task_id":"a","intent":"b",${field}}`));
+    expect(error?.issues[0]?.message).toContain('has a field "__proto__"');
+  },
+);

@@ -62,6 +62,7 @@ describe('a request to dispatch a task', () => {
     ['Data is not a JSON object', { data: new Date() }],
     ['Deduplicate By is not a valid choice', { deduplicateBy: 'day' }],
     ['Custom Key is longer than 512 characters', { customKey: 'x'.repeat(513) }],
+    ['Custom Key is longer than 512 characters', { customKey: '😀'.repeat(257) }],
     ['Routing Key is longer than 255 bytes', { routingKey: 'x'.repeat(256) }],
     ['Priority is above 255', { priority: 256 }],
     ['Priority is below 0', { priority: -1 }],

@@ -21,6 +21,9 @@ import { flattenFields, propertiesOf } from '../../../../nodes/lib/forms/fields'
 import { atPath } from '../../../../nodes/lib/forms/parameters';
 import { descriptionOf } from '../../../support/nodes/nodeTypes';
 import { triggerParameters } from '../../../support/nodes/nodeParameters';
+import { enableExpressions } from '../../../support/nodes/expressions';
+
+beforeAll(enableExpressions);
 
 const form = (parameters: object, typeVersion = 2.1): ITriggerFunctions =>
   ({
