@@ -15,6 +15,7 @@ import {
   Workflow,
 } from 'n8n-workflow';
 
+import { fileAccessRule } from '../../support/nodes/fileAccess';
 import { type Graph, MAIN, type Workflows } from './compile';
 
 /* The part of n8n's server around its engine: saved executions, lifecycle events, sub-workflows and waits. */
@@ -125,6 +126,7 @@ export class Engine {
     const additional = {
       hooks,
       executionId: id,
+      binaryDataAccess: fileAccessRule(),
       restartExecutionId: resumes ? id : undefined,
       rootExecutionMode: name === MAIN || resumes ? undefined : 'trigger',
       executionTimeoutTimestamp: undefined,

@@ -18,6 +18,7 @@ import {
 import type * as ExecutionEnd from '../../../nodes/lib/executions/executionEnd';
 import type { RunEnd } from '../../../src/base/domain/outcome';
 import type * as Client from '../../../src/base/redis/client';
+import { enableExpressions } from '../../support/nodes/expressions';
 import { serve } from '../../support/process/forked';
 import { CONTINUES, type NodeKind, TRIGGER_TYPE, type Workflows } from './compile';
 import { Engine } from './engine';
@@ -123,6 +124,7 @@ async function loadNodeTypes(n8n: string | undefined): Promise<INodeTypes> {
 }
 
 void serve(async ({ credential, n8n }: HostSettings) => {
+  enableExpressions();
   await Container.get(BinaryDataService).init();
   const nodeTypes = await loadNodeTypes(n8n);
   const { endOf } = built('./nodes/lib/executions/executionEnd') as typeof ExecutionEnd;

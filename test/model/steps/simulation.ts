@@ -270,9 +270,9 @@ export function useSimulation(): () => Simulation {
         NODE_ENV: 'production',
         N8N_USER_FOLDER: userFolder,
         N8N_LOG_LEVEL: 'silent',
-        N8N_DEFAULT_BINARY_DATA_MODE: 'default',
+        N8N_DEFAULT_BINARY_DATA_MODE: 'filesystem',
         // The package follows a task into other executions only if it knows that n8n announces them.
-        N8N_VERSION: '2.40.7',
+        N8N_VERSION: '3.8.3',
       },
     });
     simulation = new Simulation(world, child);
