@@ -68,7 +68,7 @@ const shownForm = {
     ...contentOptions,
     continueRuns: field.flag(
       'Continue Earlier Runs',
-      'Whether a manual or scheduled run takes the results of the last day that have not reached a successful execution, if the row and the worker are unchanged. It also fails instead of overlapping with a run of the same rows. Turn it off if a row is only an ID whose data may have changed.',
+      'Whether a manual run takes the results of the last day that have not reached a successful execution, if the row and the worker are unchanged. A manual or scheduled run also fails instead of overlapping with a run of the same rows. Turn it off if a row is only an ID whose data may have changed.',
       { ...defaultsOf('continueRuns'), noDataExpression: true, addedIn: 'hasGroupedForm' },
     ),
     deadlineMinutes: {

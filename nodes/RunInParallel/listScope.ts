@@ -12,7 +12,8 @@ export interface ListScope {
   /** Names the log of the runs that may continue each other. */
   readonly list: string;
   readonly owner: RunOwner;
-  readonly isScheduled: boolean;
+  /** Set for a schedule's run. A person who retries that run continues it. */
+  readonly isNewWork?: true | undefined;
 }
 
 const SCHEDULE = /\.(scheduleTrigger|cron|interval)$/;
@@ -35,12 +36,13 @@ export async function scopeOf(
   const executions = chain.map(({ id }) => id);
   if (parent) {
     const owner = { name: `task ${parent.since}`, executions, workflowId };
-    return { list: listOf(parent.queueId, parent.key), owner, isScheduled: false };
+    return { list: listOf(parent.queueId, parent.key), owner };
   }
   const isManual = isTest(context);
   const isScheduled = !isManual && SCHEDULE.test(startNode(context).type ?? '');
   if (NOT_STARTED.includes(mode) || !workflowId || !(isManual || isScheduled)) return undefined;
   // A retry has the name of the execution that it retries, but is a run of its own.
   const owner = { name: `${await findRootExecution(context)} ${root}`, executions, workflowId };
-  return { list: listOf(context.getInstanceId(), vhost), owner, isScheduled };
+  const isNewWork = (isScheduled && mode !== 'retry') || undefined;
+  return { list: listOf(context.getInstanceId(), vhost), owner, isNewWork };
 }

@@ -12,7 +12,7 @@ import {
   type RunLog,
   type RunOwner,
   updateRunLog,
-  withRows,
+  withoutRows,
 } from './runLog';
 
 /*
@@ -24,6 +24,8 @@ import {
  * | is live | blocks the new run |
  * | has succeeded, and received the row's result | runs again |
  * | has ended otherwise, or the result came too late | takes the result, if the worker is unchanged |
+ *
+ * A schedule's run is new work: it is blocked in the same way, but replaces the earlier results instead of taking them.
  *
  * Taking a result does not use it up: only a success does. Two live runs never share a row, so they never take the same
  * result. A run that does not continue the list stays out of the log, and only withdraws the ended runs' results for its
@@ -38,11 +40,8 @@ export interface RunName {
   readonly run: string;
 }
 
-export interface NewRun extends RunName {
-  readonly owner: RunOwner;
+export interface NewRun extends RunName, Pick<ListRun, 'owner' | 'isNewWork'> {
   readonly groups: readonly ForeseenGroup[];
-  /** A result passes to one scheduled run only. Otherwise a schedule that keeps failing would repeat old answers. */
-  readonly isScheduled: boolean;
   /** The task that sends the list. Its earlier runs never block it, and it continues them only if it was replayed. */
   readonly parent?: TaskName | undefined;
   readState(owner: RunOwner): Promise<OwnerState>;
@@ -68,10 +67,10 @@ export async function continueList(redis: RedisClient, run: NewRun): Promise<Lis
     const others = [...log].filter(([, other]) => !isOwn(other));
     const states = await settleEnds(log, run, others, wanted);
     const live = others.find(
-      ([id, other]) => states.get(id) === 'live' && hasAnyOf(other, wanted),
+      ([id, other]) => states.get(id) === 'live' && !other.rows.isDisjointFrom(wanted),
     )?.[1];
     if (live && !parent) {
-      const sharedRows = rows.filter((row) => row in live.rows).length;
+      const sharedRows = rows.filter((row) => live.rows.has(row)).length;
       return { kind: 'overlap', owner: live.owner, sharedRows };
     }
 
@@ -79,9 +78,9 @@ export async function continueList(redis: RedisClient, run: NewRun): Promise<Lis
     const { number = last + 1, groups = [] } = log.get(run.run) ?? {};
     // A loop that sends a row again wants a new answer, not the one that its last pass has taken.
     const passes = [...log].filter(([id, other]) => id !== run.run && isOwn(other));
-    const open = new Set([...wanted].filter((row) => !passes.some(([, pass]) => row in pass.rows)));
+    const open = passes.reduce((rest, [, pass]) => rest.difference(pass.rows), wanted);
     const ended = others.flatMap(([id]) => (states.get(id) === 'unknown' ? [] : id));
-    const results = await takeResults(redis, log, { ...run, number, open }, ended);
+    const results = await takeResults(redis, log, { ...run, open }, ended);
     const taken = run.groups.map((group) => assign(group.rows, results));
     await keepResults(
       redis,
@@ -92,7 +91,8 @@ export async function continueList(redis: RedisClient, run: NewRun): Promise<Lis
       number,
       owner: run.owner,
       groups: [...new Set([...groups, ...run.groups.map(({ group }) => group)])],
-      rows: Object.fromEntries([...wanted].map((row) => [row, 0])),
+      rows: wanted,
+      isNewWork: run.isNewWork,
       until: currentTime() + lifetimeMs,
     });
     return { kind: 'entered', taken };
@@ -110,17 +110,13 @@ export function withdrawResults(
   const sent = new Set(rowsOf(run));
   return updateRunLog(redis, run.list, async (log) => {
     const states = await settleEnds(log, run, [...log], sent);
-    const isKept = (row: string) => !sent.has(row);
     for (const [id, other] of log)
-      if (states.get(id) !== 'live') log.set(id, withRows(other, isKept));
+      if (states.get(id) !== 'live') log.set(id, withoutRows(other, sent));
   });
 }
 
 const rowsOf = ({ groups }: Pick<NewRun, 'groups'>): string[] =>
   groups.flatMap((group) => group.rows);
-
-const hasAnyOf = (run: ListRun, rows: ReadonlySet<string>): boolean =>
-  Object.keys(run.rows).some((row) => rows.has(row));
 
 /**
  * Asks the host about the executions whose end is not in the log, and records those that have ended. A failed execution
@@ -136,7 +132,8 @@ async function settleEnds(
 ): Promise<Map<string, OwnerState>> {
   const states = new Map<string, OwnerState>();
   for (const [id, run] of runs) {
-    if (run.end === 'succeeded' || (run.end === 'failed' && !hasAnyOf(run, rows))) continue;
+    if (run.end === 'succeeded' || (run.end === 'failed' && run.rows.isDisjointFrom(rows)))
+      continue;
     const state = await readState(run.owner);
     states.set(id, state);
     // An execution that was deleted after the node's output may have succeeded.
@@ -156,31 +153,25 @@ async function settleEnds(
 async function takeResults(
   redis: RedisClient,
   log: RunLog,
-  taker: NewRun & { readonly number: number; readonly open: ReadonlySet<string> },
+  taker: NewRun & { readonly open: ReadonlySet<string> },
   ids: readonly string[],
 ): Promise<Map<string, EarlierResult[]>> {
-  const { number, open, isScheduled } = taker;
+  const { open, isNewWork } = taker;
   const results = new Map<string, EarlierResult[]>();
   const runs = ids.map((id) => [id, log.get(id) as ListRun] as const);
   for (const [id, run] of runs.sort(([, one], [, other]) => other.number - one.number)) {
-    const isWanted = (row: string) => open.has(row) && row in run.rows;
-    if (!hasAnyOf(run, open)) continue;
+    const isWanted = (row: string) => open.has(row) && run.rows.has(row);
+    if (run.rows.isDisjointFrom(open)) continue;
     const [execution = ''] = run.owner.executions.slice(-1);
     const offered = new Set<string>();
     for (const group of run.groups) {
       for (const result of await readEarlierResults(redis, { group, execution, isWanted })) {
-        const isUsed = isScheduled && ![0, number].includes(run.rows[result.row] ?? 0);
-        if (isUsed || !(await taker.isCurrent(result.worker))) continue;
+        if (isNewWork || !(await taker.isCurrent(result.worker))) continue;
         getOrInsert(results, result.row, () => []).push(result);
         offered.add(result.row);
       }
     }
-    const kept = withRows(run, (row) => !open.has(row) || offered.has(row));
-    const used = isScheduled ? [...offered].map((row) => [row, number] as const) : [];
-    log.set(
-      id,
-      used.length > 0 ? { ...kept, rows: { ...kept.rows, ...Object.fromEntries(used) } } : kept,
-    );
+    log.set(id, withoutRows(run, open.difference(offered)));
   }
   return results;
 }

@@ -26,7 +26,7 @@ export async function recordOutput(
   await updateRunLog(redis, list, (log) => {
     const run = log.get(id);
     if (!run) return;
-    const missed = Object.keys(run.rows).filter((row) => !rows.has(row));
+    const missed = [...run.rows.difference(rows)];
     log.set(id, { ...run, missed, groups: [...new Set([...run.groups, ...received.keys()])] });
   });
 }

@@ -28,11 +28,10 @@ export interface ListRun {
   readonly number: number;
   readonly owner: RunOwner;
   readonly groups: readonly string[];
-  /**
-   * The contents of the rows that this run still answers for. The value is the number of the scheduled run that has
-   * taken their results, or 0.
-   */
-  readonly rows: Readonly<Record<string, number>>;
+  /** The contents of the rows that this run still answers for. */
+  readonly rows: ReadonlySet<string>;
+  /** Whether a schedule has started the run, which therefore continues no other. */
+  readonly isNewWork?: true | undefined;
   /** Set once the node has output its results: the contents that got none. */
   readonly missed?: readonly string[] | undefined;
   /** How the execution has ended, if that is known. */
@@ -45,6 +44,14 @@ export interface ListRun {
 export type RunLog = Map<string, ListRun>;
 
 const PREFIX = 'run:';
+
+function decodeRun(json: string): ListRun {
+  const run = JSON.parse(json) as Omit<ListRun, 'rows'> & { readonly rows: string[] | object };
+  // Release 1.4.0 stored the rows as the keys of an object. @compat 1.4.0 data
+  return { ...run, rows: new Set(Array.isArray(run.rows) ? run.rows : Object.keys(run.rows)) };
+}
+
+const encodeRun = (run: ListRun): string => JSON.stringify({ ...run, rows: [...run.rows] });
 
 /**
  * Changes the log of a list atomically. If another process gets in between, `change` is called again with the new log.
@@ -60,20 +67,17 @@ export async function updateRunLog<T>(
   for (;;) {
     const { version = '', ...fields } = await redis.ask((client) => client.hgetall(key));
     const stored: RunLog = new Map(
-      Object.entries(fields).map(([field, json]) => [
-        field.slice(PREFIX.length),
-        JSON.parse(json) as ListRun,
-      ]),
+      Object.entries(fields).map(([field, json]) => [field.slice(PREFIX.length), decodeRun(json)]),
     );
     const log = new Map([...stored].filter(([, { until }]) => until > currentTime()));
     const result = await change(log);
-    for (const [id, { rows }] of log) if (Object.keys(rows).length === 0) log.delete(id);
+    for (const [id, { rows }] of log) if (rows.size === 0) log.delete(id);
     const runs = [...new Set([...stored.keys(), ...log.keys()])]
       .filter((id) => log.get(id) !== stored.get(id))
-      .map((id) => ({
-        field: PREFIX + id,
-        json: log.has(id) ? JSON.stringify(log.get(id)) : undefined,
-      }));
+      .map((id) => {
+        const run = log.get(id);
+        return { field: PREFIX + id, json: run && encodeRun(run) };
+      });
     if (runs.length === 0) return result;
     const until = [...log.values()].reduce((last, run) => Math.max(last, run.until), 0);
     const args = { read: version, version: randomUUID(), runs, ttlMs: until - currentTime() };
@@ -81,23 +85,24 @@ export async function updateRunLog<T>(
   }
 }
 
-/** Returns a run with only those rows that `keeps` accepts. That is the same object if it accepts all. */
-export function withRows(run: ListRun, keeps: (row: string) => boolean): ListRun {
-  const all = Object.entries(run.rows);
-  const kept = all.filter(([row]) => keeps(row));
-  return kept.length === all.length ? run : { ...run, rows: Object.fromEntries(kept) };
-}
+/** Returns a run without some of its rows. That is the same object if it has none of them. */
+export const withoutRows = (run: ListRun, rows: ReadonlySet<string>): ListRun =>
+  run.rows.isDisjointFrom(rows) ? run : { ...run, rows: run.rows.difference(rows) };
 
-/** Applies the success of a run's execution: no earlier result of the rows that it has received may be taken again. */
+/**
+ * Applies the success of a run's execution: no earlier result of the rows that it has received may be taken again. New
+ * work also ends what the ended executions before it have left to continue.
+ */
 export function applySuccess(log: RunLog, id: string): void {
   const run = log.get(id);
   if (!run || run.end === 'succeeded') return;
   log.set(id, { ...run, end: 'succeeded' });
-  if (!run.missed) return;
-  const missed = new Set(run.missed);
-  const isOpen = (row: string) => missed.has(row) || !(row in run.rows);
-  for (const [otherId, other] of log)
-    if (other.number <= run.number) log.set(otherId, withRows(other, isOpen));
+  const received = run.rows.difference(new Set(run.missed ?? run.rows));
+  for (const [otherId, other] of log) {
+    if (other.number > run.number) continue;
+    const isOver = run.isNewWork && other.end && other.owner.name !== run.owner.name;
+    log.set(otherId, withoutRows(other, isOver ? other.rows : received));
+  }
 }
 
 const writeRunsScript = luaScript(__dirname, 'writeRuns', {

@@ -63,7 +63,7 @@ const shareRows = (one: Execution, other: Execution) =>
 /**
  * Simulates the runs of one list. An execution enters the list and sends its rows one server call at a time, in a
  * process that can crash. The simulation checks that a row gets only its own result, of the current worker, that no
- * result reaches two successful executions or is taken after it was withdrawn, that live runs share no row, and that no
+ * result reaches two successful executions, a scheduled run, or any run after it was withdrawn, that live runs share no row, and that no
  * finished row is lost.
  */
 export class ListSimulation extends Simulation {
@@ -75,7 +75,6 @@ export class ListSimulation extends Simulation {
   /** The version of the worker with which each run has begun. */
   private readonly workers = new Map<SimulatedRun, string>();
   private readonly received = new Set<string>();
-  private readonly takenBySchedule = new Set<string>();
   private readonly withdrawn = new Set<string>();
 
   at(...stages: Execution['stage'][]): Execution[] {
@@ -140,7 +139,8 @@ export class ListSimulation extends Simulation {
     const work = this.workOf(id, rows, redis);
     const foreseen = await foreseeGroup(work);
     const start = await continueList(redis, {
-      ...{ list: this.list, run: foreseen.group, groups: [foreseen], isScheduled },
+      ...{ list: this.list, run: foreseen.group, groups: [foreseen] },
+      isNewWork: isScheduled || undefined,
       owner: { name: id, executions: [id], workflowId: 'list' },
       readState: this.readState,
       isCurrent: async (worker) => worker === execution.worker,
@@ -154,6 +154,8 @@ export class ListSimulation extends Simulation {
     const live = this.at('sending', 'waiting', 'writing');
     expect(live.filter((other) => shareRows(other, execution))).toEqual([]);
     Object.assign(execution, { stage: 'sending', group: foreseen.group });
+    for (const { id: earlier } of isScheduled ? this.entered : [])
+      for (const row of rows) this.withdrawn.add(`${earlier} ${row}`);
     this.entered.push(execution);
     const publisher = publishers.get(process.name) as CheckingPublisher;
     await fanOut(
@@ -216,12 +218,10 @@ export class ListSimulation extends Simulation {
     ).toEqual([]);
     const sources = done.map(({ reused_from, index }) => `${reused_from} ${execution.rows[index]}`);
     expect(sources.filter((source) => execution.withdrawn.has(source))).toEqual([]);
-    for (const { worker, serial } of answersIn(children.filter((child) => child.reused_from))) {
-      expect(worker).toBe(execution.worker);
-      if (!execution.isScheduled) continue;
-      expect(this.takenBySchedule).not.toContain(serial);
-      this.takenBySchedule.add(serial);
-    }
+    const taken = answersIn(children.filter((child) => child.reused_from));
+    expect(
+      taken.filter(({ worker }) => execution.isScheduled || worker !== execution.worker),
+    ).toEqual([]);
     await recordOutput(
       redis,
       { list, run: group },
@@ -240,8 +240,11 @@ export class ListSimulation extends Simulation {
     if (isRecorded) await recordRunEnd(this.redis, this.list, [String(execution.group)], end);
     Object.assign(execution, { stage: 'ended', state: isDeleted ? 'gone' : end });
     execution.isInDoubt = end === 'succeeded' || (isDeleted && !isRecorded);
-    if (end === 'succeeded')
-      for (const { serial } of execution.output ?? []) this.received.add(serial);
+    if (end !== 'succeeded') return;
+    for (const { serial } of execution.output ?? []) this.received.add(serial);
+    const earlier = this.entered.slice(0, this.entered.indexOf(execution));
+    const ended = execution.isScheduled ? earlier.filter((one) => !execution.rivals.has(one)) : [];
+    for (const { id, rows } of ended) for (const row of rows) this.withdrawn.add(`${id} ${row}`);
   }
 
   /** Stops whatever still runs, and checks that one more run gets every row, and takes those that the last run had. */
@@ -288,11 +291,24 @@ export class ListSimulation extends Simulation {
       );
       const runs = [...this.workers].filter(([{ token }]) => token.key === child.key);
       const source = `${child.reused_from ?? last.id} ${last.rows[child.index]}`;
-      if (this.withdrawn.has(source)) continue;
+      if (this.withdrawn.has(source) || this.mayBeReplaced(source)) continue;
       if (!isStopped && runs.every(([, worker]) => worker === this.worker))
         owed.push(...answersIn([child]));
     }
     return owed;
+  }
+
+  /** Whether a scheduled run may have ended a result, because it may have entered the list or succeeded. */
+  private mayBeReplaced(source: string): boolean {
+    const [id, row = ''] = source.split(' ');
+    const position = this.entered.findIndex((one) => one.id === id);
+    return this.executions.some(
+      (one) =>
+        one.isScheduled &&
+        (one.group
+          ? one.isInDoubt && this.entered.indexOf(one) > position
+          : one.rows.includes(row)),
+    );
   }
 
   protected override taskKeys(): string[] {

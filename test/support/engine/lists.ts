@@ -81,7 +81,7 @@ export async function sendList(
   const { group } = foreseen;
   const start = await withRedis((redis) =>
     continueList(redis, {
-      ...{ list: 'list', run: group, groups: [foreseen], isScheduled: false },
+      ...{ list: 'list', run: group, groups: [foreseen] },
       owner: { name: execution, executions: [execution], workflowId: 'list' },
       readState: async () => 'failed',
       isCurrent: async (worker) => worker === WORKER,

@@ -67,6 +67,15 @@ test.concurrent('scheduled runs that overlap pay for each row once', async () =>
   expect(list.paid()).toBe(8);
 });
 
+test.concurrent('a schedule runs every row again after its write-back has failed', async () => {
+  const canvas = { rows: numbered(2), isTicked: true };
+  const list = await publishList('daily', canvas, { writes: (nth) => (nth === 1 ? 500 : 200) });
+  expect((await endOf(await list.tick())).status).toBe('error');
+  const run = await endOf(await list.tick());
+  await world.n8n.api.deactivate(list.id);
+  expect([run.status, run.hints(PARALLEL), list.repaid()]).toEqual(['success', ['2 done'], [1, 2]]);
+});
+
 test.concurrent(
   'at the deadline no further row starts, and the next run takes the late results',
   async () => {

@@ -32,6 +32,8 @@ export interface Canvas {
   readonly trigger?: object;
   /** Replaces the Manual Trigger. It must be named Start. */
   readonly start?: NodeDraft;
+  /** Replaces it with a schedule whose runs end before the list, unless `tick` has asked for one. */
+  readonly isTicked?: boolean;
   /** What the write-back reads. */
   readonly field?: string;
   readonly handlesFailed?: boolean;
@@ -47,6 +49,10 @@ interface Script {
   pays(row: number): number;
   writes(nth: number): number;
   held: (() => void)[];
+  /** Whether the schedule's next run may go on. */
+  isDue: boolean;
+  /** The execution that was last allowed to. */
+  ticked?: string | undefined;
 }
 
 export const answerNode = (prompt: string): NodeDraft =>
@@ -63,6 +69,8 @@ export function useLists() {
         const [queue = '', kind, row] = key.split(':');
         const script = scripts.get(queue) as Script;
         if (kind === 'write') return script.writes(nth);
+        if (kind === 'tick' && !script.isDue) return 409;
+        if (kind === 'tick') Object.assign(script, { isDue: false, ticked: row });
         if (kind !== 'pay') return 200;
         if (Number(row) > script.holdsAbove)
           await new Promise<void>((resolve) => script.held.push(resolve));
@@ -79,6 +87,7 @@ export function useLists() {
       options = {},
       field = 'output',
       between,
+      isTicked,
     } = canvas;
     const post = (name: string, key: string, body: string) => ({
       ...node.effect(`${queue}:${key}`, body),
@@ -87,7 +96,7 @@ export function useLists() {
     const written = `={{ JSON.stringify([$('Rows').item.json.n, $json.${field}.trim()]) }}`;
     return {
       nodes: [
-        canvas.start ?? node.start(),
+        isTicked ? everySeconds(2) : (canvas.start ?? node.start()),
         rowsNode(rows),
         parallelNode(world.credentials, queue, { options }, canvas.version),
         post('Write', 'write', written),
@@ -96,9 +105,11 @@ export function useLists() {
         canvas.answer ?? answerNode(prompt),
         ...(between ? [between] : []),
         ...(canvas.handlesFailed ? [builtIn('Failed', 'noOp', 1)] : []),
+        ...(isTicked ? [post('Tick', 'tick:{{ $execution.id }}', '{}')] : []),
       ],
       links: [
-        ...inTurn('Start', 'Rows', PARALLEL, ...(between ? [between.name] : []), 'Write'),
+        ...inTurn('Start', ...(isTicked ? ['Tick'] : []), 'Rows'),
+        ...inTurn('Rows', PARALLEL, ...(between ? [between.name] : []), 'Write'),
         ...inTurn('Trigger', 'Pay', canvas.answer?.name ?? 'Answer'),
         ...(canvas.handlesFailed ? [{ from: PARALLEL, to: 'Failed', output: 1 }] : []),
       ],
@@ -121,6 +132,7 @@ export function useLists() {
       pays: () => 200,
       writes: () => 200,
       held: [],
+      isDue: false,
       ...given,
     };
     scripts.set(queue, script);
@@ -169,6 +181,11 @@ export function useLists() {
        * the trigger has created the queue.
        */
       schedule: () => edit({ start: everySeconds(2) }),
+      /** Lets the schedule's next run send the list, and returns its execution. */
+      tick() {
+        Object.assign(script, { isDue: true, ticked: undefined });
+        return untilWithBackoff('The scheduled run', async () => script.ticked);
+      },
       async stop(execution: string) {
         await api.executionEnd(execution);
         await api.stopExecution(execution);

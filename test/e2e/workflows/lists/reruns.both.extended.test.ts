@@ -1,10 +1,11 @@
 import { withPublisher } from '../../../../src/base/rabbitmq/publisher';
-import { withRedisOf } from '../../../../src/base/redis/client';
+import { withRedis, withRedisOf } from '../../../../src/base/redis/client';
 import { replay } from '../../../../src/engine/deadLetters/replay';
+import { cancelWholeSwarm } from '../../../../src/operations/swarmTree/cancel';
 import { builtIn, draft, inTurn, publish } from '../../../support/nodes/workflowNodes';
 import { eventually, untilWithBackoff } from '../../../support/time/until';
 import { parallelNode, rowsNode } from '../../../support/workflows/editorRuns';
-import { answers, brokerOf, numbered, PARALLEL, took, useLists } from './listWorld';
+import { answers, brokerOf, numbered, PARALLEL, swarmOf, took, useLists } from './listWorld';
 
 /* Between which runs results pass, and what counts as a success or as another worker. */
 
@@ -112,19 +113,41 @@ test.concurrent(
   },
 );
 
-test.concurrent('a schedule whose write-back keeps failing takes each result once', async () => {
-  const list = await publishList('hourly', TWO, { writes: () => 500 });
-  await list.schedule();
-  const kinds = await untilWithBackoff('Four runs', async () => {
-    const runs = (await list.scheduled(4)).filter(({ error }) => !error?.includes('still running'));
-    const found = runs.map(({ hints }) =>
-      hints(PARALLEL).join().includes('Took 2') ? 'took' : 'ran',
-    );
-    return found.length >= 4 && found.slice(0, 4);
-  });
+test.concurrent("n8n's Retry of a stopped scheduled run takes its finished rows", async () => {
+  const list = await publishList('retried-tick', { isTicked: true }, { holdsAbove: 4 });
+  const first = await list.tick();
+  await list.untilHeld();
+  await world.n8n.api.executionEnd(first);
+  const swarm = await swarmOf(world, first);
+  await withRedis(world.redis, (redis) => cancelWholeSwarm(redis, swarm, { stop: true }));
+  expect((await endOf(first)).status).toBe('error');
+  list.release();
+  expect((await list.retry(first)).hints(PARALLEL)).toContain(took(4, first));
   await world.n8n.api.deactivate(list.id);
-  expect(kinds).toEqual(['ran', 'took', 'ran', 'took']);
+  expect([list.repaid(), list.table()]).toEqual([[5, 6], answers(8)]);
 });
+
+test.concurrent('a run in the editor takes the results of a failed scheduled run', async () => {
+  const list = await publishList('after-tick', { ...TWO, isTicked: true }, FIRST_WRITE_FAILS);
+  const first = await list.tick();
+  expect((await endOf(first)).status).toBe('error');
+  await list.edit({ isTicked: false });
+  expect((await list.run()).hints(PARALLEL)).toContain(took(2, first));
+  expect(list.paid()).toBe(2);
+});
+
+test.concurrent(
+  'a scheduled run that succeeds with other rows ends what a run in the editor has left',
+  async () => {
+    const list = await publishList('ended', TWO, FIRST_WRITE_FAILS);
+    expect((await list.run()).status).toBe('error');
+    await list.edit({ rows: [{ n: 3 }], isTicked: true });
+    expect((await endOf(await list.tick())).status).toBe('success');
+    await list.edit({});
+    expect((await list.run()).hints(PARALLEL)).toEqual(['2 done']);
+    expect(list.repaid()).toEqual([1, 2]);
+  },
+);
 
 test.concurrent("a webhook's callers neither share results nor block each other", async () => {
   const start = { ...node.webhook(`callers-${world.keys.prefix}`), name: 'Start' };
