@@ -39,16 +39,37 @@ const HELPERS = {
   requestOAuth2: true,
 };
 
+interface Interceptor {
+  readonly intercept: (call: HelperCall) => Promise<unknown>;
+  readonly isOutermost: boolean;
+}
+
+/** The interceptors of each node run, innermost first. Undefined if some of its helpers could not be wrapped. */
+const chains = new WeakMap<object, Interceptor[] | undefined>();
+
 /**
- * Calls `intercept` for every HTTP request that the running node makes through n8n's request helpers. Returns false if
- * some helpers could not be wrapped.
+ * Calls `intercept` for every HTTP request that the running node makes through n8n's request helpers. A request reaches
+ * the latest interceptor first, unless another one `isOutermost`. Returns false if some helpers could not be wrapped.
  */
 export function interceptRequests(
   context: Context,
-  intercept: (call: HelperCall) => Promise<unknown>,
+  intercept: Interceptor['intercept'],
+  { isOutermost = false } = {},
 ): boolean {
   // Do not modify helpers that are inherited from a prototype, because other runs could share them.
   if (!Object.hasOwn(context, 'helpers')) return false;
+  if (!chains.has(context.helpers)) {
+    const chain: Interceptor[] = [];
+    chains.set(context.helpers, wrapHelpers(context, chain) ? chain : undefined);
+  }
+  const chain = chains.get(context.helpers);
+  chain?.push({ intercept, isOutermost });
+  chain?.sort((one, other) => Number(one.isOutermost) - Number(other.isOutermost));
+  return chain !== undefined;
+}
+
+/** Describes each request once, when the node makes it. After an interceptor has waited, the node may be at a later item. */
+function wrapHelpers(context: Context, chain: readonly Interceptor[]): boolean {
   const { helpers } = context;
   const credentials = new Map<string, Promise<unknown>>();
   const keyOf = (type: unknown, index: unknown) => JSON.stringify([type, index ?? 0]);
@@ -84,14 +105,18 @@ export function interceptRequests(
   return Object.entries(HELPERS).every(([name, hasCredential]) =>
     wrapMethod(helpers, name, (given, original) => {
       const [first, second] = hasCredential ? given.slice(1) : given;
-      return intercept({
+      const call: Omit<HelperCall, 'send'> = {
         options: typeof first === 'string' ? { uri: first, ...fieldsIn(second) } : fieldsIn(first),
         credentialType: hasCredential ? String(given[0]) : undefined,
         itemIndex: paginates ? undefined : highestIndex,
         // Only `requestWithAuthentication` takes an item index. The other helpers read the credential for item 0.
         readCredential: async () => (hasCredential ? await read(given[0], given[3]) : {}),
-        send: original as HelperCall['send'],
-      });
+      };
+      const wrap =
+        (send: HelperCall['send'], { intercept }: Interceptor) =>
+        () =>
+          intercept({ ...call, send });
+      return chain.reduce(wrap, original as HelperCall['send'])();
     }),
   );
 }
