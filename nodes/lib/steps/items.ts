@@ -8,7 +8,7 @@ import { wrapMethod } from '../n8nInternals/access/wrapMethod';
 import { contextOfItem } from '../n8nInternals/runningExecution/itemContext';
 import type { Run } from '../n8nInternals/runningExecution/nodeTypes';
 import { ItemRequests } from './itemRequests';
-import { contentOf, digestOf, itemListsIn } from './results';
+import { contentOf, digestOf, itemListsIn, type Swarm } from './results';
 import { runStep } from './runStep';
 import type { NodeCall, StepCall } from './stepCall';
 
@@ -35,30 +35,48 @@ export async function runItems(
   isDeclarative: boolean,
 ): Promise<unknown> {
   const { scope, context, node } = call;
-  const kind = kindOf(node);
-  const callsForEach = kind === 'executeWorkflow' && node.parameters.mode === 'each';
-  const isRequest =
-    kind !== 'executeWorkflow' && (step.effect === 'read' || step.effect === 'write');
-  if (!callsForEach && !isRequest) return await run();
-  const { attempt } = scope;
-  const digests = context
-    .getInputData()
-    .map((item) => digestOf(contentOf(item), attempt.settings.swarm));
+  const unit = itemUnitOf(node, step, isDeclarative);
+  const digests = unit ? identifyItems(context.getInputData(), scope.attempt.settings.swarm) : [];
   await refuseOtherItems(call, step, digests);
   if (call.earlier?.inputs === step.inputs) dropReplacedItems(call, step, digests);
-  if (callsForEach) {
-    recordCalls(call, step, digests);
-    return await run();
-  }
-  const isSplit =
-    kind === 'emailSend' ||
-    (isDeclarative && step.effect === 'write' && !mentions(READS_POSITION)(node));
-  if (isSplit && node.parameters.operation !== 'sendAndWait')
-    return await runEach(call, step, digests, run, isDeclarative);
-  return await new ItemRequests(scope, context, step, digests).run(run);
+  if (unit === 'run') return await runEach(call, step, digests, run, isDeclarative);
+  if (unit === 'requests') return await new ItemRequests(scope, context, step, digests).run(run);
+  if (unit === 'call') recordCalls(call, step, digests);
+  return await run();
 }
 
-/** An item whose input has changed is not kept, so its write would be repeated. */
+/** Returns what an item of a node is, by the table above, or undefined if the node stays whole. */
+function itemUnitOf(
+  node: INode,
+  { effect }: Step,
+  isDeclarative: boolean,
+): 'call' | 'run' | 'requests' | undefined {
+  const { mode, operation } = node.parameters;
+  if (kindOf(node) === 'executeWorkflow') return mode === 'each' ? 'call' : undefined;
+  if (effect !== 'read' && effect !== 'write') return undefined;
+  if (!isDeclarative && kindOf(node) !== 'emailSend') return 'requests';
+  const isSplit = !isDeclarative || (effect === 'write' && !mentions(READS_POSITION)(node));
+  return isSplit && operation !== 'sendAndWait' ? 'run' : undefined;
+}
+
+/**
+ * Names each item by a digest of its input. Equal items can make different requests, as with `$('Node').item`, so they
+ * are numbered. The name includes their count, because a number identifies nothing once an item is added or removed.
+ */
+function identifyItems(items: readonly INodeExecutionData[], swarm: Swarm): string[] {
+  const counts = new Map<string, number>();
+  const numbered = items.map((item) => {
+    const digest = digestOf(contentOf(item), swarm);
+    const occurrence = (counts.get(digest) ?? 0) + 1;
+    counts.set(digest, occurrence);
+    return { digest, occurrence };
+  });
+  return numbered.map(({ digest, occurrence }) =>
+    counts.get(digest) === 1 ? digest : `${digest}:${occurrence}/${counts.get(digest)}`,
+  );
+}
+
+/** An item whose input has changed, or whose node now stays whole, is not kept, so its write would be repeated. */
 async function refuseOtherItems(
   { scope, context }: NodeCall,
   step: Step,

@@ -33,7 +33,7 @@ export function encodeResult(result: StepResult, delivery: string): string {
   return toJson(result).replaceAll(delivery, TOKEN_IN_JSON);
 }
 
-function toJson(value: unknown): string {
+export function toJson(value: unknown): string {
   try {
     return JSON.stringify(value);
   } catch {

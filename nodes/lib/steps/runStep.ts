@@ -7,7 +7,7 @@ import { restoreRunNotes } from '../n8nInternals/runningExecution/runNotes';
 import { restoreCarried } from './carried';
 import { type Ending, type Outcome, outcomeOf } from './outcome';
 import { beginStep, dropItems, finishStep } from './recordStep';
-import { contentOf, digestOf, itemListsIn, type StepResult, thrownError } from './results';
+import { contentOf, digestOf, itemListsIn, type StepResult, thrownError, toJson } from './results';
 import { callers } from './scope';
 import type { StepCall } from './stepCall';
 import { waitForTool } from './toolLimits';
@@ -93,8 +93,16 @@ async function refuseReplacement({ scope: { attempt }, context, place }: StepCal
 }
 
 const ID_FIELD = /^(?:_?id|uuid|row_number)$/i;
-const identityOf = ({ json }: INodeExecutionData): unknown =>
-  Object.entries(json).filter(([name]) => ID_FIELD.test(name));
+const URL_QUERY = /\?[^\s"\\]*/g;
+
+/**
+ * Returns what tells a record from others: its ID fields. An entry of a list that has none is known only by its content,
+ * apart from the queries of its links, which hold signatures.
+ */
+function identityOf({ json }: INodeExecutionData, isInList: boolean): unknown {
+  const ids = Object.entries(json).filter(([name]) => ID_FIELD.test(name));
+  return ids.length > 0 || !isInList ? ids : JSON.parse(toJson(json).replace(URL_QUERY, ''));
+}
 
 /** The step changes only once it has another output, so that a failure does not lose the recorded one. */
 async function runAgain(call: StepCall, step: Step, recorded: StepResult): Promise<unknown> {
@@ -105,10 +113,11 @@ async function runAgain(call: StepCall, step: Step, recorded: StepResult): Promi
   if (ending.error !== undefined && !context.continueOnFail())
     return await passOn(call, step, ending, outcome);
   dropItems(scope, step);
-  // If the repeated read returns records with other IDs, keep its old output. A finished write has used the old records,
-  // and later nodes would pair its results with the new ones.
-  const isBeforeWrite = step.use === 'redo' && effect !== 'local';
-  if (isBeforeWrite && !isSame(call, outcome, recorded, identityOf))
+  // If the repeated step returns other records, keep its old output. A finished write has used the old records, and later
+  // nodes would pair its results with the new ones.
+  const isList = outcome.items.length > (call.inputs ?? 1);
+  const isBeforeWrite = step.use === 'redo' && (effect !== 'local' || isList);
+  if (isBeforeWrite && !isSame(call, outcome, recorded, (item) => identityOf(item, isList)))
     return returnKept(call, step, recorded);
   attempt.journal.steps.reach(step);
   if (effect === 'always') scope.backdate(node.name, step);

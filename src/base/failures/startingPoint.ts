@@ -46,6 +46,7 @@ const REASONS = {
   other_task: "n8n's record of the previous execution is not of this task alone",
   other_content: "the task's content has changed",
   other_items: 'a node has got other items than those that it had finished',
+  other_request: 'the request for a finished item now has another method, host or path',
   lost_file: 'n8n has deleted a file of the previous execution',
   other_version: 'another version of the workflow was published',
   no_failed_node: 'the previous execution did not end at the node whose request failed',

@@ -43,6 +43,8 @@ export interface Request {
   readonly kind: 'get' | 'token' | 'post' | 'message' | 'mail';
   /** With `continues`, the service always refuses the odd items, which take the node's error output. */
   readonly onError?: OnError;
+  /** Whether the node's input items are all equal, so that it reads each item's data from an earlier node. */
+  readonly hasEqualItems?: boolean;
 }
 
 /** `retries` stands for Retry On Fail, `continues` for the error output, and `both` for the two together. */
@@ -60,9 +62,11 @@ const onError = fc.oneof(
   weighted(3, fc.constant('stops' as const)),
   weighted(2, fc.constantFrom('retries', 'retries', 'continues', 'both')),
 );
+const request = (...kinds: Request['kind'][]): fc.Arbitrary<Request> =>
+  fc.record({ kind: fc.constantFrom(...kinds), onError, hasEqualItems: fc.boolean() });
 const leaf: fc.Arbitrary<Block> = fc.oneof(
-  weighted(6, fc.record({ kind: fc.constantFrom('post', 'message', 'mail'), onError })),
-  weighted(2, fc.record({ kind: fc.constantFrom('get', 'token'), onError })),
+  weighted(6, request('post', 'message', 'mail')),
+  weighted(2, request('get', 'token')),
   weighted(4, fc.record({ kind: fc.constantFrom('set', 'key', 'key', 'lookBack', 'split') })),
   weighted(1, fc.constant({ kind: 'wait' as const })),
 );

@@ -112,3 +112,17 @@ test('a failed call for an item is not reported as bypassed if a repeated read h
   );
   expect(record.failed_steps).toBeUndefined();
 });
+
+describe.each(['post', 'get', 'message', 'mail'] as const)('equal items of a %s node', (kind) => {
+  test.each(['stops', 'retries'] as const)(
+    'get their own responses if the second item fails twice and the node %s',
+    async (onError) => {
+      const second: Placed = ['unavailable', 'request', /^item1 /];
+      const { record } = await disturb(
+        { items: 3, blocks: [{ kind, onError, hasEqualItems: true }] },
+        [second, second],
+      );
+      expect(record.result?.match(/item\d/g)).toEqual(['item0', 'item1', 'item2']);
+    },
+  );
+});

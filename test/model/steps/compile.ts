@@ -151,8 +151,8 @@ class Builder {
     }
   }
 
-  private set(label: string, from: readonly Output[], suffix = ''): Output[] {
-    return this.setJson(label, from, `{ n: $json.n, trail: $json.trail + ' %NAME'${suffix} }`);
+  private set(label: string, from: readonly Output[], suffix = '', item = '$json'): Output[] {
+    return this.setJson(label, from, `{ n: ${item}.n, trail: ${item}.trail + ' %NAME'${suffix} }`);
   }
 
   private setJson(label: string, from: readonly Output[], json: string): Output[] {
@@ -211,13 +211,16 @@ class Builder {
   }
 
   private request(
-    { kind, onError = 'stops' }: Request,
+    { kind, onError = 'stops', hasEqualItems }: Request,
     from: readonly Output[],
     refusesOdd = continues(onError),
   ): Output[] {
+    const rows = hasEqualItems ? this.set('Rows', from) : undefined;
+    const input = rows ? this.setJson('Equal', rows, '{ ok: true }') : from;
+    const item = rows ? `$('${rows[0]?.[0]}').item.json` : '$json';
     const query = [
       'life={{ $vars.life }}',
-      'item={{ encodeURIComponent(JSON.stringify($json)) }}',
+      `item={{ encodeURIComponent(JSON.stringify(${item})) }}`,
       ...(refusesOdd ? ['refusesOdd=1'] : []),
       ...(refusesOdd || this.place.isForgiven ? [`${CONTINUES}=1`] : []),
     ];
@@ -227,11 +230,13 @@ class Builder {
     };
     const type = kind === 'message' ? 'slack' : kind === 'mail' ? 'emailSend' : 'httpRequest';
     const label = kind.replace(/^./, (letter) => letter.toUpperCase());
-    return this.outputsOf(this.add(label, type, parameters, from, SETTINGS[onError]), onError);
+    const node = this.add(label, type, parameters, input, SETTINGS[onError]);
+    return this.outputsOf(node, onError, item);
   }
 
-  private outputsOf(node: string, onError: OnError): Output[] {
+  /** @param item the expression for the data of a refused item */
+  private outputsOf(node: string, onError: OnError, item?: string): Output[] {
     if (!continues(onError)) return [[node, 0]];
-    return this.merge([[[node, 0]], this.set('Refused', [[node, 1]])]);
+    return this.merge([[[node, 0]], this.set('Refused', [[node, 1]], '', item)]);
   }
 }
