@@ -49,7 +49,7 @@ export const LEVELS = {
     ['metering'],
     ['steps'],
     ['workerCheck'],
-    ['startup', 'previousRelease'],
+    ['startup'],
   ],
   'nodes/lib/n8nInternals': [
     ['access'],

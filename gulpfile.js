@@ -1,7 +1,6 @@
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
-const { chmod, cp, mkdir, rm, writeFile } = require('node:fs/promises');
-const { dirname } = require('node:path');
+const { chmod, cp, rm, writeFile } = require('node:fs/promises');
 const { finished } = require('node:stream/promises');
 const { dest, series, src } = require('gulp');
 const tsx = require('tsx/cjs/api');
@@ -41,25 +40,6 @@ const assets = async () => {
   await writeFile(MANUAL_URL_FILE, findManualUrl(__dirname));
 };
 
-/**
- * The files that a running 1.3.0 loads on first use, and where they are now. It may load them after this release has
- * been installed over it.
- *
- * @compat 1.3.0 peer
- */
-const FORWARDED = {
-  'nodes/metering/adoptExecution.js': '../lib/previousRelease/adoptExecution',
-  'src/domain/jsonSchema/compile.js': '../../base/jsonSchema/compile',
-  'src/server/largeRequests.js': './intake/largeRequests',
-};
-
-const forwarders = async () => {
-  for (const [file, target] of Object.entries(FORWARDED)) {
-    await mkdir(dirname(`dist/${file}`), { recursive: true });
-    await writeFile(`dist/${file}`, `module.exports = require('${target}');\n`);
-  }
-};
-
 /** Runs a dependency's program with this Node, without a shell or npx. */
 async function runTool(program, ...args) {
   const options = { cwd: __dirname, stdio: 'inherit' };
@@ -90,6 +70,6 @@ const program = () => chmod('dist/src/cli/main.js', 0o755);
 
 module.exports = {
   assets,
-  build: series(clean, compile, assets, forwarders, descriptions, program),
+  build: series(clean, compile, assets, descriptions, program),
   clean,
 };

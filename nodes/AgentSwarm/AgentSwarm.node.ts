@@ -1,5 +1,3 @@
-import '../lib/previousRelease/takeOver';
-
 import {
   type IExecuteFunctions,
   type INodeExecutionData,

@@ -1,5 +1,3 @@
-import '../lib/previousRelease/takeOver';
-
 import type { INodeType, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
 import { credentialTest } from '../lib/forms/credentialTest';

@@ -1,5 +1,3 @@
-import '../lib/previousRelease/takeOver';
-
 import type { INodeType, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
 import { LEGACY_CHAT_MODEL, withLegacy } from '../lib/legacyForms/descriptions';

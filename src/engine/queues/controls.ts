@@ -1,5 +1,3 @@
-import { randomUUID } from 'node:crypto';
-
 import { shellCommand } from '../../base/core/commands';
 import { truncate } from '../../base/core/text';
 import { sleep } from '../../base/core/timers';
@@ -121,16 +119,6 @@ export async function sendHeartbeat(
   const { id, validMs, pauseId } = trigger;
   return await run(redis, queueId, { action: 'heartbeat', trigger: id, validMs, pauseId });
 }
-
-/**
- * Ends the ID of every trigger. Release 1.3.0 assumes that a trigger without it ignores Cancel All, and then reports its
- * own Cancel All as incomplete.
- *
- * @compat 1.3.0 peer
- */
-const CURRENT_MARK = '+';
-
-export const newTriggerId = (): string => randomUUID() + CURRENT_MARK;
 
 export async function removeTrigger(
   redis: RedisClient,

@@ -111,16 +111,6 @@ export async function watchPaidNodes(
 }
 
 /**
- * Prevents a second watch for unmetered nodes in a sub-workflow that the previous release already watches.
- *
- * @compat 1.3.0 peer
- */
-export function leaveUnwatched(context: Context): void {
-  const record = recordOf(context);
-  if (record) watches.set(record, undefined);
-}
-
-/**
  * Returns whether this node runs in a sub-workflow and ends the calling workflow's task, as the Complete operation
  * does.
  */

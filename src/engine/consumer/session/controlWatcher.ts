@@ -1,7 +1,9 @@
+import { randomUUID } from 'node:crypto';
+
 import type { Job } from '../../../base/core/jobs';
 import type { EmitEvent } from '../../../base/domain/events';
 import type { RedisClient } from '../../../base/redis/client';
-import { type Controls, newTriggerId, removeTrigger, sendHeartbeat } from '../../queues/controls';
+import { type Controls, removeTrigger, sendHeartbeat } from '../../queues/controls';
 
 /** The heartbeat interval. Each heartbeat also reads the pause state, in case a pub/sub notification was lost. */
 const HEARTBEAT_MS = 5000;
@@ -23,7 +25,7 @@ type PauseListener = (isPaused: boolean) => Promise<void> | void;
  * known state applies.
  */
 export class ControlWatcher {
-  private readonly id = newTriggerId();
+  private readonly id = randomUUID();
   private readonly listeners = new Set<PauseListener>();
   private known: Controls = { pauseId: '', pause: undefined, trial: '', lateMs: 0 };
   private lastSync: Promise<unknown> = Promise.resolve();

@@ -2,9 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { installPack } from '../../../support/n8n/n8nPack';
 import { type Child, startChild } from '../../../support/process/childProcess';
-import { unpackRelease } from '../../../support/releases/release';
 import { integrationServers } from '../../../support/servers/integrationServers';
 import { node24 } from '../../../support/process/programs';
 import { redisFlags } from '../../../support/servers/redisAddress';
@@ -22,7 +20,7 @@ beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'intake-'));
 });
 
-async function serve(program = CLI_PROGRAM) {
+async function serve() {
   const intake = join(folder, 'intake.json');
   const shop = { key_env: 'SHOP_KEY', tenant: 'acme' };
   const settings = { queues: { work: {} }, clients: { shop } };
@@ -31,7 +29,7 @@ async function serve(program = CLI_PROGRAM) {
     name: 'agent-swarm serve',
     command: node24(),
     args: [
-      ...[program, 'serve', '--no-page'],
+      ...[CLI_PROGRAM, 'serve', '--no-page'],
       ...['--listen', '127.0.0.1:0', '--intake', intake, '--prefix', world.keys.prefix],
       ...['--rabbitmq', world.vhostUrl, ...redisFlags(integrationServers().redis)],
     ],
@@ -95,13 +93,4 @@ test('a large task is validated and published like any other task', async () => 
       json: { error: 'invalid_input', field },
     });
   }
-});
-
-test('a server of the previous release accepts its first large task after the current build was installed over it', async () => {
-  const installed = await installPack(await unpackRelease(), folder);
-  await serve(join(installed, 'dist/src/cli/main.js'));
-  await rm(installed, { recursive: true });
-  await installPack(join(__dirname, '../../../..'), folder);
-  expect(await post(taskWithKeys())).toMatchObject({ status: 202 });
-  await world.plain.waitForDepth('work', 1);
 });

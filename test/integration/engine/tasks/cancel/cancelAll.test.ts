@@ -1,11 +1,7 @@
 import { cancelAllOperation } from '../../../../../nodes/AgentSwarm/actions/queue/cancelAll.operation';
-import type * as actions from '../../../../../src/operations/actions/cancelAll';
-import type * as operators from '../../../../../src/operations/actions/operator';
 import { HOUR_MS } from '../../../../../src/base/core/time';
 import { redisOf, runCli } from '../../../../support/clients/cli';
-import { clientOf } from '../../../../support/engine/engineClient';
 import { fanOutFrom } from '../../../../support/engine/groups';
-import { loadRelease } from '../../../../support/releases/release';
 import { TestHost, useServers } from '../../../../support/engine/world';
 import { cancelQueue } from './cancelQueue';
 import { failed } from '../indexedQueue';
@@ -163,21 +159,4 @@ test('the CLI only counts without --yes, and refuses a blank tenant', async () =
   await resume();
   await running.settled(1);
   expect(texts()).toEqual(['kept']);
-});
-
-test('Cancel All of the previous release is complete while a current trigger runs', async () => {
-  const release = await loadRelease();
-  const { queueId } = await cancelQueue(world);
-  const { cancelAllAs } = release.internal(
-    'operations/actions/cancelAll',
-    'actions/cancelAll',
-  ) as typeof actions;
-  const { Operator } = release.internal(
-    'operations/actions/operator',
-    'actions/operator',
-  ) as typeof operators;
-  const withRedis = clientOf(release.engine, world).withRedis;
-  const request = { queueId, broker: undefined, dryRun: false };
-  const report = await cancelAllAs(new Operator({ name: 'test', withRedis }), request);
-  expect(report).toMatchObject({ isComplete: true, warnings: [] });
 });
