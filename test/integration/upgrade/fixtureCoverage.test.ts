@@ -13,7 +13,7 @@ import type { StoredData } from '../../support/releases/storedData';
 
 /*
  * The upgrade tests cover only the data that is in the fixtures. If a release stores a new Redis key, task field or message
- * header, these tests fail until a scenario in `test/releases` records it, or it is exempted below with a reason.
+ * header, these tests fail until a scenario in `test/support/releases/scenes` records it, or it is exempted below with a reason.
  */
 
 const CHANNEL = 'a Pub/Sub channel, which stores nothing';
@@ -62,13 +62,13 @@ const FIELDS_LEFT_OUT: Readonly<Record<string, string>> = {
 };
 
 const GROUP_FIELDS_LEFT_OUT: Readonly<Record<string, string>> = Object.fromEntries(
-  `canceled_at abandoned late_at joined sent join_ended join_dead swarm_calls swarm_input swarm_cached
+  `late_at join_dead swarm_calls swarm_input swarm_cached
   swarm_output swarm_cost swarm_unpriced swarm_shared swarm_estimated swarm_list_date swarm_unmetered`
     .split(/\s+/)
     .map((field) => [field, 'only in ended or nested groups; unchanged since 1.2.0']),
 );
 
-/** Keys and headers that are exempt for one release only. The fixtures of later releases must contain them. */
+/** Keys, headers and `<record>.<field>` that are exempt for one release only. The fixtures of later releases must contain them. */
 const LEFT_OUT_OF: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   '1.0.0': {
     '{*}:pending-outcomes': NOT_RECORDED,
@@ -77,12 +77,19 @@ const LEFT_OUT_OF: Readonly<Record<string, Readonly<Record<string, string>>>> = 
     'x-swarm-replayed-at': NOT_RECORDED,
     'x-swarm-replay-batch': NOT_RECORDED,
   },
+  '1.3.0': {
+    'group.canceled_at': NOT_RECORDED,
+    'group.abandoned': NOT_RECORDED,
+    'group.joined': NOT_RECORDED,
+    'group.sent': NOT_RECORDED,
+    'group.join_ended': NOT_RECORDED,
+  },
 };
 
 function recordingsOf(version: string): StoredData[] {
   const text = readFileSync(join(FIXTURES, version, 'stored.json'), 'utf8');
   const stored = JSON.parse(text) as StoredData & Partial<Record<SceneName, StoredData>>;
-  return [stored, stored.features, stored.operations, stored.repairs].filter(
+  return [stored, stored.features, stored.operations, stored.repairs, stored.journals].filter(
     (one) => one !== undefined,
   );
 }
@@ -200,7 +207,9 @@ describe.each([
         .flatMap(({ keys }) => Object.entries(keys))
         .flatMap(([name, { value }]) => (key.test(name) ? Object.keys(value) : []));
       const missing = fields.filter((field) => !recorded.includes(field));
-      expect(missing).toEqual(fields.filter((field) => field in leftOut));
+      const isExempt = (field: string) =>
+        field in leftOut || `${record}.${field}` in (LEFT_OUT_OF[version] ?? {});
+      expect(missing).toEqual(fields.filter(isExempt));
     });
   },
 );

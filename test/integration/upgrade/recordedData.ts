@@ -4,6 +4,7 @@ import { join } from 'node:path';
 
 import * as engine from '../../../src';
 import type { FeatureNotes } from '../../support/releases/scenes/featureScene';
+import type { JournalNotes } from '../../support/releases/scenes/journalScene';
 import type { OperationsNotes } from '../../support/releases/scenes/operationsScene';
 import type { RepairNotes } from '../../support/releases/scenes/repairScene';
 import { clientOf } from '../../support/engine/engineClient';
@@ -29,6 +30,7 @@ interface Recordings {
   readonly features: StoredData & { readonly notes: FeatureNotes };
   readonly operations: StoredData & { readonly notes: OperationsNotes };
   readonly repairs: StoredData & { readonly notes: RepairNotes };
+  readonly journals: StoredData & { readonly notes: JournalNotes };
 }
 
 export interface RecordedData<Name extends keyof Recordings> {

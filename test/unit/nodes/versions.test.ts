@@ -116,6 +116,7 @@ const RELEASED_DIFFERENCES: readonly [version: number, names: string][] = [
     warnsOfSuperseded metersWholeTask holdsAtBudget allowsErrorOutput assumesPrices
     failsOnLastErrors skipsFutileRetries retriesFromFailedNode hasSections`,
   ],
+  [5, `hasNewDefaults hasShortForms`],
 ];
 
 test.each(RELEASED_DIFFERENCES.map(([version]) => version))(
