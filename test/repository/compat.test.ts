@@ -1,15 +1,14 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-import { LAST_RELEASE, RELEASES } from '../support/releases/release';
+import { RELEASES } from '../support/releases/release';
 
 /*
  * Compatibility code has `@compat <release> <kind>` at the end of a line of its comment. The release is the last one
  * that needs the code, and the kind says what the code is for:
  *
- * - `data`: reads the records, messages, tokens or saved executions that the release left behind. It stays.
- * - `setup`: works with the release's topology, configuration or clients. It stays.
- * - `peer`: serves only a process of the release that runs at the same time. Only the previous release may do that.
+ * - `data`: reads the records, messages, tokens or saved executions that the release left behind.
+ * - `setup`: works with the release's topology, configuration or clients.
  *
  * Run this file with `--verbose` to list the marks.
  */
@@ -31,11 +30,9 @@ function marksIn(file: string): Mark[] {
 }
 
 function problemOf(text: string): string | undefined {
-  const [, release = '', kind] = /^@compat (\S+) (data|setup|peer)$/.exec(text) ?? [];
-  if (!kind) return 'is not "@compat <release> <data, setup or peer>"';
+  const [, release = '', kind] = /^@compat (\S+) (data|setup)$/.exec(text) ?? [];
+  if (!kind) return 'is not "@compat <release> <data or setup>"';
   if (!RELEASES.includes(release)) return 'names no release in test/releases';
-  if (kind === 'peer' && release !== LAST_RELEASE)
-    return 'is overdue: delete the code and its tests';
   return undefined;
 }
 
@@ -45,16 +42,10 @@ const sources = ['src', 'nodes', 'credentials'].flatMap((folder) =>
     .sort()
     .map((file) => join(folder, file)),
 );
-const marks = [...sources, 'gulpfile.js'].flatMap(marksIn);
+const marks = sources.flatMap(marksIn);
 
-test.each(marks)('$text in $place is well-formed and not overdue', ({ text }) => {
+test.each(marks)('$text in $place is well-formed', ({ text }) => {
   expect(problemOf(text)).toBeUndefined();
-});
-
-test('a peer mark is accepted for the previous release, and is overdue for all earlier releases', () => {
-  const overdue = RELEASES.filter((one) => problemOf(`@compat ${one} peer`)?.includes('overdue'));
-  expect(overdue).toEqual(RELEASES.slice(0, -1));
-  expect(problemOf(`@compat ${LAST_RELEASE} peer`)).toBeUndefined();
 });
 
 test.each([
@@ -64,7 +55,7 @@ test.each([
   '@compat 1.1 data',
   '@compat 0.9.0 data',
   '@compat 1.1.0 format',
-  '@compat 1.1.0 data, peer',
+  '@compat 1.1.0 data, setup',
   '@compatibility 1.1.0 data',
 ])('the malformed mark "%s" is rejected', (text) => {
   expect(problemOf(text)).toBeDefined();

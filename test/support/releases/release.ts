@@ -21,7 +21,7 @@ export const RELEASES = readdirSync(FIXTURES)
   .filter((name) => /^\d/.test(name))
   .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }));
 
-/** The previous release: the only one that may run side by side with the current source, or follow it in a rollback. */
+/** The previous release. */
 export const LAST_RELEASE = RELEASES.at(-1) ?? '';
 
 /** Returns whether `version` is `oldest` or newer. */
