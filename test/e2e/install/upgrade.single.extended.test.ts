@@ -9,7 +9,7 @@ import { unpackRelease } from '../../support/releases/release';
 import { startOwnN8n } from '../../support/n8n/sharedWorld';
 import { ACTION, chain, effectNode, REPOSITORY, ROWS, TRIGGER } from '../../support/n8n/swarmWorld';
 import { temporaryFolder } from '../../support/process/temporaryFolder';
-import { eventually, until, untilWithBackoff } from '../../support/time/until';
+import { eventually, untilWithBackoff } from '../../support/time/until';
 import { atVersion } from '../../support/nodes/nodeParameters';
 import {
   builtIn,
@@ -262,7 +262,7 @@ async function leaveStoppedList(): Promise<Check> {
   return async () => {
     await plain.waitForConsumers('rows', 1);
     const second = await start();
-    await until('The second request for the last row', () => witness.counts().get('z') === 2);
+    await eventually(() => expect(witness.counts().get('z')).toBe(2));
     const { url } = received('z')[1] as { url: string };
     await n8n.api.executionEnd(/webhook-waiting\/(\d+)/.exec(url)?.[1] ?? '');
     await finish('z', 2);

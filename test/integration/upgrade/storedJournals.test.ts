@@ -23,7 +23,7 @@ import {
   TRIGGERS,
   WORKER,
 } from '../../support/releases/scenes/journalScene';
-import { eventually, until } from '../../support/time/until';
+import { eventually } from '../../support/time/until';
 import { printedByBothClis } from './printedByCli';
 import { recordedDataOf } from './recordedData';
 
@@ -104,8 +104,9 @@ describe.each(releasesSince(JOURNALS_SINCE))('after an upgrade from %s', (versio
   }
 
   async function collect(group: string, execution: string) {
-    await until('The end of the group', () =>
-      inRedis((redis) => internals.takeGroup(redis, group, { execution, node: 'Run in Parallel' })),
+    const waiting = { execution, node: 'Run in Parallel' };
+    await eventually(async () =>
+      expect(await inRedis((redis) => internals.takeGroup(redis, group, waiting))).toBeDefined(),
     );
     return await childrenOf(scene.world, group);
   }
