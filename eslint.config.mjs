@@ -43,10 +43,6 @@ const calls = (name, message) => ({
 const RESTRICTED_EVERYWHERE = [
   { selector: 'ExportDefaultDeclaration', message: 'Export by name.' },
   { selector: 'ExportSpecifier[exported.name="default"]', message: 'Export by name.' },
-  {
-    selector: 'MemberExpression[object.name="URL"][property.name="canParse"]',
-    message: 'Use urlIn: URL.canParse rejects some valid URLs in Node 20.',
-  },
 ];
 
 /** Restricts the names of undocumented internals, given as patterns, to the folder of their adapter. */

@@ -19,8 +19,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The oldest supported version, the version that the other tests use, a pinned n8n 3, and the newest release.
-        n8n: ['2.0.0', '2.40.7', '3.4.1', latest]
+        # The version that the other tests use, a pinned n8n 3, and the newest release.
+        n8n: ['2.40.7', '3.4.1', latest]
     env:
       AGENT_SWARM_N8N_IMAGE: n8n-agent-swarm:${{ matrix.n8n }}
     steps:

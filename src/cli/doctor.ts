@@ -57,9 +57,7 @@ export function addDoctorCommand(program: Command, terminal: Terminal, exit: Exi
 
 function readEnvironment(file: string): Flags['n8nEnv'] {
   try {
-    const text = decodeFile(readFileSync(file), file);
-    // Empty any whitespace-only lines, because Node 20's `parseEnv` stops parsing at such a line.
-    return { env: parseEnv(text.replace(/^[^\S\n]+$/gm, '')), source: file };
+    return { env: parseEnv(decodeFile(readFileSync(file), file)), source: file };
   } catch (error) {
     throw new InvalidArgumentError(`Use a file with lines like NAME=value. ${messageOf(error)}`);
   }

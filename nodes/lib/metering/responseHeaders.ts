@@ -26,8 +26,8 @@ export interface ObservedCall {
   /** The billing details and the error of the last raw response, including those that LangChain drops. */
   raw?: FoldedResponse | undefined;
   /**
-   * Set when the LLM call has ended, so that later HTTP requests are not attributed to it. Needed because in Node 20
-   * the call's async context leaks into the rest of the n8n node's run.
+   * Set when the LLM call has ended, so that later HTTP requests are not attributed to it. Needed because
+   * the call's async context can leak into the rest of the n8n node's run.
    */
   ended: boolean;
   /** Called with each undici or `node:http` request that this call sends. */

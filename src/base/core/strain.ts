@@ -1,5 +1,5 @@
 import { freemem, totalmem } from 'node:os';
-import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
+import { type ELDHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 
 /** What this process is short of. A `busy` process still responds in time, but has no CPU time to spare. */
@@ -16,7 +16,7 @@ const MAX_MEMORY_SHARE = 0.9;
 /** RabbitMQ, Redis and the system can exhaust a small server's memory before n8n reaches `MAX_MEMORY_SHARE`. */
 const MIN_FREE_BYTES = 256 * 2 ** 20;
 
-let delays: IntervalHistogram | undefined;
+let delays: ELDHistogram | undefined;
 let utilisation = performance.eventLoopUtilization();
 let reading: { readonly at: number; readonly strain: Strain | undefined } | undefined;
 

@@ -43,8 +43,8 @@ export async function withTimeout<T>(
 }
 
 /**
- * Runs `operation` with a signal that aborts after `ms`, or together with `parent`. It has its own timer, because on
- * Node 20 a garbage collection drops an `AbortSignal.timeout` that only `AbortSignal.any` refers to.
+ * Runs `operation` with a signal that aborts after `ms`, or together with `parent`. Unlike `AbortSignal.timeout`, it
+ * leaves no timer behind.
  */
 export async function withAbortAfter<T>(
   ms: number,
