@@ -1,5 +1,5 @@
 import { Container } from '@n8n/di';
-import { ExecutionLifecycleHooks, WorkflowExecute } from 'n8n-core';
+import { BinaryDataService, ExecutionLifecycleHooks, WorkflowExecute } from 'n8n-core';
 import {
   createRunExecutionData,
   type ExecuteWorkflowOptions,
@@ -27,6 +27,8 @@ export interface Installation {
   readonly credential: IDataObject;
   /** Whether n8n deletes each execution that has ended, so that only the journal knows its steps. */
   readonly prunes: boolean;
+  /** Where a worker's shutdown suspends the task: before its first execution's trigger, or after every node. */
+  readonly suspends?: 'at_start' | 'after_nodes' | undefined;
   /** Returns `$vars` for the calling code. */
   variables(): IDataObject;
 }
@@ -54,14 +56,25 @@ export class Engine {
   /** A new execution runs with the very objects of its caller, by which the package recognises that caller. */
   private readonly fresh = new WeakMap<Execution, IRunExecutionData>();
   private latest: Execution | undefined;
+  /** How many executions the trigger has started. */
+  starts = 0;
 
   constructor(private readonly installation: Installation) {}
 
   /** Starts an execution as a trigger's `emit` does. */
-  start(items: INodeExecutionData[]): Promise<IRun> {
-    if (this.installation.prunes) this.executions.clear();
+  async start(items: INodeExecutionData[]): Promise<IRun> {
+    this.starts += 1;
+    if (this.installation.prunes) await this.prune();
     this.latest = this.create(MAIN, items);
-    return this.run(this.latest, false);
+    return await this.run(this.latest, false);
+  }
+
+  private async prune(): Promise<void> {
+    const locations = [...this.executions.values()].map(
+      ({ id, workflow }) => ({ type: 'execution', workflowId: workflow, executionId: id }) as const,
+    );
+    this.executions.clear();
+    await Container.get(BinaryDataService).deleteMany(locations);
   }
 
   /** Resumes the latest execution. One that waits for a sub-workflow resumes only once that has ended. */
@@ -144,11 +157,19 @@ export class Engine {
       executeWorkflow: (sub: { id: string }, _data: unknown, options: ExecuteWorkflowOptions) =>
         this.call(execution, sub.id, options),
     } as unknown as IWorkflowExecuteAdditionalData;
-    return await new WorkflowExecute(additional, mode, record).processRunExecutionData(workflow);
+    const execute = new WorkflowExecute(additional, mode, record);
+    const { suspends } = this.installation;
+    // A worker suspends only its jobs. A sub-workflow is a job of its own once it has waited.
+    if (suspends === 'after_nodes' && (name === MAIN || resumes))
+      hooks.addHandler('nodeExecuteAfter', () => execute.suspend());
+    if (suspends === 'at_start' && this.starts === 1)
+      hooks.addHandler('workflowExecuteBefore', () => execute.suspend());
+    return await execute.processRunExecutionData(workflow);
   }
 
   private async call(caller: Execution, workflowId: string, options: ExecuteWorkflowOptions) {
     const child = this.create(workflowId, options.inputData ?? [], options.parentExecution);
+    (this.fresh.get(child) as IRunExecutionData).binaryDataAccess = options.binaryDataAccess;
     const ended = await this.run(child, false);
     const { error } = ended.data.resultData;
     const executionId = child.id;

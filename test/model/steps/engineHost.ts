@@ -20,8 +20,9 @@ import type { RunEnd } from '../../../src/base/domain/outcome';
 import type * as Client from '../../../src/base/redis/client';
 import { enableExpressions } from '../../support/nodes/expressions';
 import { serve } from '../../support/process/forked';
+import { CASE_NODES } from './caseNodes';
 import { CONTINUES, type NodeKind, TRIGGER_TYPE, type Workflows } from './compile';
-import { Engine } from './engine';
+import { Engine, type Installation } from './engine';
 import { startService } from './service';
 import { STAND_INS } from './standIns';
 import { type Fault, Life, type Log, Trial } from './trial';
@@ -34,12 +35,20 @@ export interface HostSettings {
   readonly n8n: string | undefined;
 }
 
+/** A call of n8n's file store that fails once. */
+export interface StoreFault {
+  readonly attempt: number;
+  readonly method: 'store' | 'getAsStream' | 'getMetadata';
+}
+
 export type Command = { readonly task: string } & (
   | {
       readonly kind: 'prepare';
       readonly workflows: Workflows;
       readonly faults: readonly Fault[];
       readonly prunes: boolean;
+      readonly suspends: Installation['suspends'];
+      readonly storeFails: StoreFault | undefined;
     }
   | { readonly kind: 'start'; readonly item: IDataObject }
   | { readonly kind: 'resume' }
@@ -69,6 +78,23 @@ function silenceCrashed(): void {
 }
 
 type Method = (this: object, ...given: unknown[]) => Promise<unknown>;
+
+/** The fault that is still to come for each task, and the engine that counts its attempts. */
+const storeFaults = new WeakMap<Trial, StoreFault & { readonly engine: Engine }>();
+
+function disturbStore(store: Record<StoreFault['method'], Method>): void {
+  for (const method of ['store', 'getAsStream', 'getMetadata'] as const) {
+    const original = store[method];
+    store[method] = async (...given) => {
+      const { trial } = currentLife.getStore() as Life;
+      const fault = storeFaults.get(trial);
+      if (fault?.method !== method || fault.attempt !== fault.engine.starts)
+        return await original.apply(store, given);
+      storeFaults.delete(trial);
+      throw new Error('EIO: i/o error');
+    };
+  }
+}
 
 /** Makes each run of a node a point for faults. The journal wraps this type, so a kept step never gets here. */
 function disturbed(type: INodeType): INodeType {
@@ -116,7 +142,8 @@ async function loadNodeTypes(n8n: string | undefined): Promise<INodeTypes> {
       const kind = name.split('.')[1] as NodeKind;
       // The service speaks neither Slack's API nor SMTP.
       const isReal = n8n !== undefined && kind !== 'slack' && kind !== 'emailSend';
-      types.set(name, disturbed(isReal ? loadRealNode(n8n, kind, version) : STAND_INS[kind]));
+      const load = () => (isReal ? loadRealNode(n8n, kind, version) : STAND_INS[kind]);
+      types.set(name, disturbed(CASE_NODES[name] ?? load()));
     }
     return types.get(name) as INodeType;
   };
@@ -129,6 +156,7 @@ void serve(async ({ credential, n8n }: HostSettings) => {
   const nodeTypes = await loadNodeTypes(n8n);
   const { endOf } = built('./nodes/lib/executions/executionEnd') as typeof ExecutionEnd;
   silenceCrashed();
+  disturbStore(Container.get(BinaryDataService) as never);
   const lives = new Map<string, Life>();
   const tasks = new Map<string, { trial: Trial; engine: Engine }>();
   const service = await startService(lives);
@@ -146,7 +174,9 @@ void serve(async ({ credential, n8n }: HostSettings) => {
   return async (command: Command): Promise<Reply> => {
     if (command.kind === 'prepare') {
       const engine = new Engine({ ...command, nodeTypes, credential, variables });
-      return void tasks.set(command.task, { engine, trial: new Trial(command.faults) });
+      const trial = new Trial(command.faults);
+      if (command.storeFails) storeFaults.set(trial, { ...command.storeFails, engine });
+      return void tasks.set(command.task, { engine, trial });
     }
     const { trial, engine } = tasks.get(command.task) as { trial: Trial; engine: Engine };
     switch (command.kind) {

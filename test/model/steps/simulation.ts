@@ -20,8 +20,9 @@ import { node24 } from '../../support/process/programs';
 import { redisForm } from '../../support/servers/redisAddress';
 import { until } from '../../support/time/until';
 import type { Design } from './blocks';
-import { compile } from './compile';
-import type { Command, HostSettings, Reply } from './engineHost';
+import { compile, type Workflows } from './compile';
+import type { Installation } from './engine';
+import type { Command, HostSettings, Reply, StoreFault } from './engineHost';
 import type { Fault, Log } from './trial';
 
 /** How one task is disturbed. */
@@ -33,6 +34,10 @@ export interface Scenario {
   readonly prunes?: boolean;
   /** Whether a crash kills a worker, which n8n reports as an error, instead of the process with the trigger. */
   readonly isWorker?: boolean;
+  readonly suspends?: Installation['suspends'];
+  readonly storeFails?: StoreFault;
+  /** Changes the compiled workflows. */
+  readonly edit?: (workflows: Workflows) => void;
 }
 
 /** What has become of a task. */
@@ -91,14 +96,16 @@ export class Simulation {
       return { id: `task-${(this.sent += 1)}`, scenario, phase: 'idle', replayed: new Set() };
     });
     for (const task of tasks) {
-      const { faults, retryFrom, prunes = false } = task.scenario;
+      const { faults, retryFrom, prunes = false, suspends, storeFails, edit } = task.scenario;
       const workflows = compile(blocks, {
         queue: { __rl: true, mode: 'name', value: QUEUE },
         retries: retryFrom ? { retryFrom } : {},
         options: { timeouts: { values: { leaseDurationSeconds: LEASE_SECONDS } } },
       });
       this.tasks.set(task.id, task);
-      await this.child.ask({ kind: 'prepare', task: task.id, workflows, faults, prunes });
+      edit?.(workflows);
+      const disturbances = { faults, prunes, suspends, storeFails };
+      await this.child.ask({ kind: 'prepare', task: task.id, workflows, ...disturbances });
       await this.world.plain.publish(QUEUE, { task_id: task.id, intent: 'model', data });
     }
     await this.complete(tasks).catch((cause: unknown) => {
