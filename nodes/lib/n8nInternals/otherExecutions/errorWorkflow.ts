@@ -3,6 +3,7 @@ import type { IExecutionContext, WorkflowExecuteMode } from 'n8n-workflow';
 import { n8nSetting } from '../access/environment';
 import { n8nService } from '../access/services';
 import { wrapMethod } from '../access/wrapMethod';
+import { ownership } from '../runningExecution/execution';
 import { type StoredWorkflow, workflowStore } from './subExecutions';
 
 /*
@@ -33,8 +34,6 @@ interface Executions {
 }
 
 const executions = () => n8nService<Executions>('WorkflowExecutionService');
-const ownership = () =>
-  n8nService<{ getWorkflowProjectCached(id: string): Promise<object> }>('OwnershipService');
 
 /** Returns the ID of the workflow that handles a workflow's errors: the one in its settings, or else itself. */
 export function errorWorkflowOf(

@@ -43,6 +43,11 @@ export function beforeSavingSuccess(context: object, handler: (run: IRun) => unk
   beforeSaving(context, (run) => !run.data.resultData.error && !run.waitTill && handler(run));
 }
 
+/** Like `beforeSaving`, for an execution that a stopping worker suspends between two nodes, so that another resumes it. */
+export function beforeSavingSuspension(context: object, handler: () => unknown): void {
+  beforeSaving(context, (run) => run.data.waitReason === 'suspended' && handler());
+}
+
 /** Registers a handler for the start of each node run. n8n awaits the handler, unless the node is a sub-node. */
 export function beforeNode(context: object, handler: (node: string) => Promise<void>): void {
   additionalData(context).hooks?.addHandler?.('nodeExecuteBefore', handler);
@@ -106,11 +111,22 @@ export async function readProjectId(context: IExecuteFunctions): Promise<string 
   const { projectId } = additionalData(context);
   const { id } = context.getWorkflow();
   if (projectId || !id) return projectId;
-  const ownership = n8nService<{ getWorkflowProjectCached(id: string): Promise<{ id: string }> }>(
-    'OwnershipService',
-  );
-  return (await ownership?.getWorkflowProjectCached?.(id).catch(() => undefined))?.id;
+  return (
+    await ownership()
+      ?.getWorkflowProjectCached?.(id)
+      .catch(() => undefined)
+  )?.id;
 }
+
+interface Ownership {
+  getWorkflowProjectCached(id: string): Promise<{ id: string }>;
+}
+
+/** The service that knows a workflow's project. n8n 3 has moved the method, and for now forwards to it. */
+export const ownership = (): Partial<Ownership> | undefined =>
+  (['OwnershipService', 'WorkflowProjectService'] as const)
+    .map((name) => n8nService<Ownership>(name))
+    .find((service) => service?.getWorkflowProjectCached);
 
 /** Returns the workflow's settings, with a fallback for n8n 2.0, which has no `getWorkflowSettings`. */
 export const workflowSettings = (

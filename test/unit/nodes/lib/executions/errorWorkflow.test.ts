@@ -24,7 +24,7 @@ const settings = { errorWorkflow: 'errors' };
 const FAILED = { task: { task_id: 'a', queue: 'work' }, message: 'boom' } as FailedTask;
 
 /** Mocks an n8n process with one published workflow, in which each of `triggers` leads to one node. */
-function n8nWith(triggers: { name: string }[] = [TRIGGER], without?: string) {
+function n8nWith(triggers: { name: string }[] = [TRIGGER], without?: string, more = {}) {
   jest.resetModules();
   const link = { main: [[{ node: 'noOp' }]] };
   const activeVersion = {
@@ -37,7 +37,9 @@ function n8nWith(triggers: { name: string }[] = [TRIGGER], without?: string) {
   Object.assign(mockServices, {
     WorkflowExecutionService: executions,
     OwnershipService: { getWorkflowProjectCached: async () => ({}) },
+    WorkflowProjectService: undefined,
     WorkflowRepository: { get },
+    ...more,
     ...(without && { [without]: undefined }),
   });
   const logged = jest.fn();
@@ -111,6 +113,11 @@ describe('a failed execution', () => {
     get.mockRejectedValue(new Error('no database'));
     expect(await fail(TRIGGER)).toBe(true);
   });
+});
+
+test('if only WorkflowProjectService knows the project, the error workflow is still taken over', () => {
+  const WorkflowProjectService = { getWorkflowProjectCached: async () => ({}) };
+  expect(n8nWith([TRIGGER], 'OwnershipService', { WorkflowProjectService }).takesOver).toBe(true);
 });
 
 test.each(['WorkflowExecutionService', 'OwnershipService', 'WorkflowRepository'])(
