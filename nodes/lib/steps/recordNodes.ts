@@ -31,6 +31,7 @@ import { isDeclarative } from '../n8nInternals/runningExecution/itemContext';
 import { isReminder } from '../n8nInternals/runningExecution/lateFailure';
 import { replaceNodeTypes, type Run } from '../n8nInternals/runningExecution/nodeTypes';
 import { nodeOf } from '../n8nInternals/runningExecution/workflowNodes';
+import { followSuspension } from './cursor';
 import { readmitItems, remembersItems } from './duplicates';
 import { runItems } from './items';
 import { digestOf } from './results';
@@ -62,6 +63,7 @@ export function recordNodes(context: IExecuteFunctions, scope: Scope): boolean {
     context,
     kept.flatMap(({ effect, node }) => (effect === 'local' ? [] : node)),
   );
+  followSuspension(context, scope);
   beforeExecutionEnd(context, async ({ data, waitTill }) => {
     const isRoot = position.parent === ROOT;
     if (scope.ownsAttempt) attempt.cancelSave();

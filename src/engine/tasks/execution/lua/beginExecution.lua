@@ -14,10 +14,12 @@ local replies = {}
 for i, key in ipairs(KEY.tasks) do
   local token = ARG.tokens[i]
   local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done', 'history', 'earlier',
-    'is_replay', 'steps', 'open_executions', 'worker')
+    'is_replay', 'steps', 'open_executions', 'worker', 'execution')
+  -- A worker that shuts down can suspend an execution before its trigger has run.
+  local may_begin = task.state == 'running' or task.state == 'waiting' and not task.execution
   if not task.state then
     replies[i] = 1
-  elseif task.state == 'running' and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
+  elseif may_begin and task.fence == token.fence and not task.outcome and not is_other_content(task, token.fingerprint) then
     lengthen_lease(key, task, ARG.leaseMs)
     redis.call('HSET', key, 'execution', ARG.execution, 'tasks', #KEY.tasks, 'began', int(now_ms),
       'open_executions', with_execution(task, token.fence, ARG.execution))
