@@ -79,6 +79,7 @@ export { checkPath, parsePath } from './base/domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './base/domain/names';
 export { type FailedStep, mergeSteps, nameOfStep } from './base/domain/failedSteps';
 export type { ExecutionEnd, FailedOutput, RunEnd, RunError } from './base/domain/outcome';
+export { REFUSED_BY_HOST } from './base/domain/outcome';
 export {
   askSchema,
   type Constraint,
@@ -343,7 +344,7 @@ export {
   type Step,
   type StepFailure,
 } from './engine/tasks/steps/step';
-export type { FileAccess } from './engine/tasks/steps/stepFiles';
+export { type FileAccess, filesOfSteps, findLostFiles } from './engine/tasks/steps/stepFiles';
 export { type Place as StepPlace, StepTree } from './engine/tasks/steps/stepTree';
 export { readJournal, type StoredJournal } from './engine/tasks/steps/storage';
 export { attemptsSince } from './engine/tasks/steps/summary';

@@ -3,6 +3,8 @@ import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
 import {
   type ExecutionEnd,
   formatError,
+  messageOf,
+  REFUSED_BY_HOST,
   type RunEnd,
   type RunHost,
   type SavedEnd,
@@ -10,10 +12,11 @@ import {
 import {
   engine2Error,
   isEngine2Rejection,
+  isPolicyRefusal,
   stopForEngine2,
 } from '../n8nInternals/runningExecution/engine';
 import { isQueueMode } from '../n8nInternals/access/environment';
-import { type FileContext, fileStoreOf } from '../n8nInternals/instance/fileStore';
+import { fileStoreOf, withAccessOf } from '../n8nInternals/instance/fileStore';
 import { watchPublications } from '../n8nInternals/instance/publication';
 import { checkReadiness, resumeExecution } from '../n8nInternals/resuming/resume';
 import {
@@ -36,10 +39,12 @@ import { failedStepsOf, readUnobservedCalls } from './failedSteps';
 import { keptOf } from './runError';
 
 /**
- * How long to delay a task after n8n's unsupported "Engine 2.0" refused to run it, in ms. The delay gives n8n time to
+ * How long to delay a task after n8n's unsupported "Engine v2" refused to run it, in ms. The delay gives n8n time to
  * stop the trigger.
  */
 const ENGINE_2_DELAY_MS = 10_000;
+/** How long to delay a task after an execution limit has refused it, in ms. */
+const POLICY_DELAY_MS = 60_000;
 
 /**
  * Creates the `RunHost` that runs tasks as n8n executions. Each `emit` starts one execution, however many items it has.
@@ -71,8 +76,14 @@ export function n8nRuns(
         if (end.kind === 'succeeded' && items[0]) checkTriggerExecute(items[0]);
         return end;
       } catch (error) {
+        if (isEngine2Rejection(error)) {
+          stopForEngine2(context);
+          return refused(formatError(engine2Error()), ENGINE_2_DELAY_MS);
+        }
+        if (isPolicyRefusal(error))
+          return refused(`n8n refused to start an execution: ${messageOf(error)}`, POLICY_DELAY_MS);
         // The execution could not start, timed out, or was stopped by a user.
-        return isEngine2Rejection(error) ? rejectedByEngine2(context) : endBy(error);
+        return endBy(error);
       }
     },
     endOf: (execution) => readExecutionEnd(context, execution),
@@ -98,18 +109,11 @@ function keysOf(execution: Caller | undefined): string[] | undefined {
   return items.length > 0 ? liveTokensIn(items).map(({ key }) => key) : undefined;
 }
 
-/**
- * Stops the trigger after n8n's Engine 2.0 has rejected an execution. The task is not at fault, so it is requeued
- * without using an attempt.
- */
-function rejectedByEngine2(context: ITriggerFunctions): RunEnd {
-  stopForEngine2(context);
-  const message = formatError(engine2Error());
-  return {
-    kind: 'failed',
-    error: { name: 'Error', message, refusal: 'closed', retryAfterMs: ENGINE_2_DELAY_MS },
-  };
-}
+/** Like exhausted credits, a refusal concerns all tasks, so it also opens the circuit breaker. */
+const refused = (message: string, retryAfterMs: number): RunEnd => ({
+  kind: 'failed',
+  error: { name: REFUSED_BY_HOST, message, refusal: 'closed', retryAfterMs },
+});
 
 /**
  * Reads from n8n's database how an execution ended after suspending at a Wait node. Returns undefined if that cannot be
@@ -132,18 +136,23 @@ async function readExecutionEnd(
 }
 
 function endOfSaved(
-  context: FileContext,
+  context: ITriggerFunctions,
   execution: string,
   saved: SavedExecution,
 ): ExecutionEnd | undefined {
   switch (saved.kind) {
     case 'unknown':
       return undefined;
-    case 'succeeded':
-      return {
-        kind: 'succeeded',
-        outputs: saved.record && taskOutputsOf(context, execution, saved.record),
-      };
+    case 'succeeded': {
+      const { record } = saved;
+      if (!record) return { kind: 'succeeded' };
+      const reader = withAccessOf(
+        context,
+        [context.getWorkflow().id ?? ''],
+        record.binaryDataAccess,
+      );
+      return { kind: 'succeeded', outputs: taskOutputsOf(reader, execution, record) };
+    }
     case 'timed_out':
       return timedOut(execution);
     case 'waiting':

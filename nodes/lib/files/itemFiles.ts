@@ -16,7 +16,7 @@ import {
   stringIn,
   withDistinctFields,
 } from '../../../src/internal';
-import { type FileContext, fileStoreOf, inStore } from '../n8nInternals/instance/fileStore';
+import { type FileContext, inStore } from '../n8nInternals/instance/fileStore';
 import {
   FILES_FIELD,
   isCombinedMode,
@@ -59,7 +59,8 @@ export function sourceOf(
       const read = (): Promise<{ fileSize: unknown }> => context.helpers.getBinaryMetadata(id);
       return (size ??= Number((await inStore(read)).fileSize));
     },
-    open: () => fileStoreOf(context).open(id),
+    // Anybody can put an ID on an item, so read through the helper, in which n8n checks access.
+    open: () => inStore(() => context.helpers.getBinaryStream(id)),
   };
 }
 

@@ -87,7 +87,7 @@ export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): vo
   // Skip the checks if the node runs outside an execution, as the tools of an MCP Server Trigger do: they run inside
   // the trigger's webhook handler.
   if (!TASK_MODES.includes(mode) && !canFollowExecution(context)) return;
-  // Skip the checks on n8n's "Engine 2.0", which has none of these internals. Nodes that need them already refuse to
+  // Skip the checks on n8n's "Engine v2", which has none of these internals. Nodes that need them already refuse to
   // run on that engine.
   if (isEngine2(context)) return;
   const record = undeclared(context).runExecutionData;

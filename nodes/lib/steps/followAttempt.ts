@@ -13,6 +13,7 @@ import {
 } from '../../../src/internal';
 import { liveTokenOf } from '../executions/deliveryFinder';
 import { readRedisSettings } from '../forms/credentials';
+import { passGrants } from '../n8nInternals/instance/fileStore';
 import { resumedRunOf } from '../n8nInternals/resuming/savedRuns';
 import { contextOfNode, signingSecretOf } from '../n8nInternals/runningExecution/lifecycle';
 import { takeOwnNodes } from '../n8nInternals/runningExecution/workflowNodes';
@@ -50,7 +51,12 @@ async function enter(context: IExecuteFunctions, caller: Caller): Promise<void> 
   takeOwnNodes(context);
   const isRepeatable = outer.workflow.isRepeatable(step.node);
   const scope = new Scope(context, attempt, { parent: step.id, isRepeatable, pass: 0 });
+  step.callee = context.getWorkflow().id;
+  if (steps.has(step)) steps.put(step);
   if (steps.childrenOf(step.id).length > 0) {
+    // The copies of kept files belong to the task's own execution.
+    const files = steps.below(step.id).flatMap((each) => each.files ?? []);
+    passGrants(outer.record, scope.record, files);
     renameSteps(steps, step.id, scope.workflow);
     const {
       conflict,

@@ -7,6 +7,8 @@ import {
   chooseDepth,
   dropDoubtfulRequests,
   failedStepIn,
+  filesOfSteps,
+  findLostFiles,
   type Gap,
   hasStopped,
   isKept,
@@ -25,6 +27,7 @@ import { flowContextOf } from '../n8nInternals/otherExecutions/executionRecord';
 import { isDetachedCall } from '../n8nInternals/runData/lastOutput';
 import { type EarlierSteps, findEarlierSteps, type Past } from './earlierSteps';
 import { asRepeatable } from './effects';
+import { fileAccessOf } from './keptFiles';
 import { renameSteps, Review, type Verdict } from './review';
 import type { StepWorkflow } from './stepWorkflow';
 
@@ -144,15 +147,14 @@ function choose(
  * that can create it again.
  *
  * @returns the first step that has a lost file
+ * @throws UnavailableError while the file store is unavailable
  */
 async function repeatLostFiles(
   context: IExecuteFunctions,
   tree: StepTree,
 ): Promise<Step | undefined> {
   const kept = tree.below(ROOT).filter(isKept);
-  const lost = new Set<string>();
-  for (const id of new Set(kept.flatMap(({ files = [] }) => files)))
-    await context.helpers.getBinaryMetadata(id).catch(() => lost.add(id));
+  const lost = await findLostFiles(fileAccessOf(context), filesOfSteps(tree, kept));
   const affected = kept.filter(({ files = [] }) => files.some((id) => lost.has(id)));
   for (const step of affected) {
     const isFixedRequest = step.effect === 'llm' && step.use === 'fixed';

@@ -64,6 +64,9 @@ const errorSchema = z.object({
 
 export type RunError = z.infer<typeof errorSchema>;
 
+/** The name of the error for an execution that the host has refused to start. Its task waits, and uses no attempt. */
+export const REFUSED_BY_HOST = 'ExecutionRefused';
+
 /** Value of `error.type` in OpenTelemetry's semantic conventions for errors without a known type. */
 const OTHER = '_OTHER';
 const IDENTIFIER = /^[\w.:-]{1,64}$/;

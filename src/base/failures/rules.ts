@@ -71,6 +71,12 @@ export const RULES: readonly Rule[] = [
     example: 'A metered LLM request whose rate limit is paused, or blocked for exhausted credits',
     source: SOURCE.own,
   },
+  {
+    condition: 'unavailable',
+    text: /^n8n's file store failed: /,
+    example: "A task's file, while n8n's file store is unavailable or full",
+    source: SOURCE.own,
+  },
 
   // The cause that a node declares.
   {

@@ -268,14 +268,14 @@ test('a monitor with the default alerts fires when n8n lacks an internal API tha
   await api.deactivate(workflowId);
 });
 
-describe("n8n's Engine 2.0", () => {
-  const REFUSAL = "This workflow is set to n8n's Engine 2.0, which Agent Swarm does not support";
+describe("n8n's Engine v2", () => {
+  const REFUSAL = "This workflow is set to n8n's Engine v2, which Agent Swarm does not support";
   const withEngine = (engineType: 'v1' | 'v2') => ({ executionOrder: 'v1', engineType }) as const;
 
   test.each([
     ['agentSwarmTrigger', { queue: 'engine' }],
     ['agentSwarmMonitorTrigger', {}],
-  ])('a workflow with %s cannot be published on Engine 2.0', async (type, parameters) => {
+  ])('a workflow with %s cannot be published on Engine v2', async (type, parameters) => {
     const trigger = {
       ...node().trigger('engine'),
       parameters,
@@ -285,7 +285,7 @@ describe("n8n's Engine 2.0", () => {
     await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
   });
 
-  test('a published workflow stops when switched to Engine 2.0, and its tasks wait without using an attempt', async () => {
+  test('a published workflow stops when switched to Engine v2, and its tasks wait without using an attempt', async () => {
     const { api } = world.n8n;
     const trigger = node().trigger('switched', { prefetch: 1, maxAttempts: 1 });
     const nodes = [trigger, node().effect()];

@@ -1,6 +1,7 @@
 import type { IBinaryData, IDataObject, INodeExecutionData } from 'n8n-workflow';
 
 import { withRedis } from '../../../src/base/redis/client';
+import { readFilePayload } from '../../../src/engine/payloads/filePayloads';
 import { reportExecutionEnd } from '../../../src/engine/tasks/outcomes/reportOutcome';
 import { fileOf, MemoryFileStore } from '../../support/engine/files';
 import { CHILDREN, consumeWith, liveToken, SUCCEEDED } from '../../support/engine/groups';
@@ -9,8 +10,6 @@ import type { Task } from '../../support/nodes/nodeRunner';
 import { useNodeRunner } from '../../support/nodes/useNodeRunner';
 import { until } from '../../support/time/until';
 import { TEST_ITEM } from './taskOperations';
-
-/* n8n's engine has no file store here, as in its binary data mode `default`. */
 
 const { world, n8n } = useNodeRunner();
 beforeAll(() => world.plain.declare('work'));
@@ -107,27 +106,50 @@ test('a task without files has the same key as in version 4, and one with a file
   expect(await keyOf({ json, binary: { data: pdf() } })).not.toBe(released);
 });
 
-test('without a file store, Redis holds up to 1 MiB of files, and a larger file fails with the remedy', async () => {
-  await task('dispatch', [{ json: {}, binary: { scan: pdf(), empty: pdf('') } }], {}, FROM_WEBHOOK);
+/** Dispatches an item's files, and loads them in the workflow `reader`. */
+async function sendAndLoad(binary: INodeExecutionData['binary']) {
+  await task('dispatch', [{ json: {}, binary }], {}, FROM_WEBHOOK);
   const [{ headers } = {} as never] = await world.plain.take('work', 1);
-  const parameters = {
-    resource: 'payload',
-    operation: 'load',
-    claim: headers['x-swarm-claims'] as string,
-  };
-  const loaded = await n8n.run({ parameters, items: [{ json: {} }] });
-  expect(loaded.items).toMatchObject([{ binary: { scan: pdf(), empty: pdf('') } }]);
+  const claim = headers['x-swarm-claims'] as string;
+  const parameters = { resource: 'payload', operation: 'load', claim };
+  const { items, error } = await n8n.run({ parameters, items: [{ json: {} }], workflow: 'reader' });
+  return { claim, error, loaded: items[0]?.binary };
+}
 
-  const { error } = await task(
-    'dispatch',
-    [{ json: {}, binary: { data: pdf(Buffer.alloc(2 ** 20 + 1)) } }],
-    {},
-    FROM_WEBHOOK,
-  );
-  expect(error).toMatchObject({
-    message: expect.stringContaining("without n8n's file store the limit is 1 MiB"),
-    description: expect.stringContaining('N8N_DEFAULT_BINARY_DATA_MODE'),
+test("another workflow loads a task's files, although they belong to none of its executions", async () => {
+  const binary = { scan: pdf(), empty: pdf(''), large: pdf(Buffer.alloc(2 ** 20 + 1)) };
+  const { error, loaded } = await sendAndLoad(binary);
+  expect(error).toBeUndefined();
+  expect(loaded).toMatchObject(binary);
+});
+
+describe.each<[string, IDataObject]>([
+  ['Dispatch', { resource: 'task', operation: 'dispatch', queue: 'work' }],
+  ['Payload: Store', { resource: 'payload', operation: 'store', content: 'file' }],
+])('%s', (_name, parameters) => {
+  const ids = { execution: '', payload: '' };
+  beforeAll(async () => {
+    const { claim, loaded } = await sendAndLoad({ data: pdf(Buffer.alloc(2 ** 20 + 1)) });
+    const payload = await withRedis(world.redis, (redis) => readFilePayload(redis, claim));
+    Object.assign(ids, { execution: loaded?.data?.id, payload: payload?.files[0]?.id });
   });
+  const runIn = (workflow: string, id: string) => {
+    const items = [{ json: {}, binary: { data: { ...pdf(''), id } } }];
+    return n8n.run({ parameters, items, workflow, ...FROM_WEBHOOK });
+  };
+
+  test('reads a file of an earlier execution of its workflow', async () => {
+    expect((await runIn('reader', ids.execution)).error).toBeUndefined();
+  });
+
+  test.each(['execution', 'payload'] as const)(
+    "rejects an item with the ID of a file of another workflow's %s",
+    async (owner) => {
+      const { error } = await runIn('forger', ids[owner]);
+      expect(error?.message).toContain('n8n does not let this workflow read a file');
+      expect((await world.plain.depth('work')).ready).toBe(0);
+    },
+  );
 });
 
 describe('an item with too many files', () => {

@@ -18,6 +18,7 @@ import type {
 import { betweenNodes, passThrough, type Between } from './nodeRunnerNodes';
 import { NEWEST_VERSION } from './nodeVersions';
 import { withOwnCredentials } from './credentials';
+import { fileAccessRule } from './fileAccess';
 import { rejectUnknownParameters } from './unknownParameters';
 
 /** A workflow step: the type of a mock node, or the parameters of an Agent Swarm node. */
@@ -38,6 +39,8 @@ export interface Task {
   >;
   /** The version of the node under test. Default: the newest. */
   readonly typeVersion?: number;
+  /** The ID of the workflow, which decides the files that it may read. Default: `w1`. */
+  readonly workflow?: string;
   /** Time zone of the workflow; by default UTC. */
   readonly timezone?: string;
   /** Decrypted credentials by type. The node has only those that are given here. */
@@ -62,7 +65,7 @@ export interface Task {
 
 export interface Ran {
   readonly status: IRun['status'];
-  /** Items of the main output of the node under test. */
+  /** Items of the main output of the node under test. The `data` of each file is its content, read from n8n's store. */
   readonly items: INodeExecutionData[];
   /** Items on the Failed output of Run in Parallel. */
   readonly failed: INodeExecutionData[];
@@ -111,7 +114,7 @@ const MODE = 'webhook';
  * @param cheapIsolates applies the equivalent of `CHEAP_ISOLATES` in `sharedN8n.ts`
  */
 export async function startEngine({ cheapIsolates = false } = {}): Promise<Engine> {
-  const { core, workflow } = await loadN8n(cheapIsolates);
+  const { core, workflow, files } = await loadN8n(cheapIsolates);
   const load = async () => {
     const nodes = [`${PACK}.agentSwarm`, `${PACK}.runInParallel`];
     const loaded = new core.PackageDirectoryLoader(REPOSITORY, [], nodes);
@@ -139,7 +142,7 @@ export async function startEngine({ cheapIsolates = false } = {}): Promise<Engin
       rejectUnknownParameters(nodes);
       const executionId = task.wakes ?? String((executions += 1));
       const flow = new workflow.Workflow({
-        id: 'w1',
+        id: task.workflow ?? 'w1',
         name: 'a test',
         nodes,
         connections: Object.fromEntries(
@@ -174,7 +177,12 @@ export async function startEngine({ cheapIsolates = false } = {}): Promise<Engin
           }));
       if (ended.waitTill)
         suspended.set(executionId, JSON.parse(JSON.stringify(ended.data)) as IRun['data']);
-      return ranOf(ended, executionId);
+      const ran = ranOf(ended, executionId);
+      for (const { binary = {} } of [...ran.items, ...ran.failed]) {
+        for (const file of Object.values(binary))
+          file.data = (await files.getAsBuffer(file)).toString('base64');
+      }
+      return ran;
     },
     async reset() {
       await closeConnections();
@@ -207,13 +215,16 @@ async function loadN8n(cheapIsolates: boolean) {
   const userFolder = mkdtempSync(join(tmpdir(), 'agent-swarm-engine-'));
   process.once('exit', () => rmSync(userFolder, { recursive: true, force: true }));
   process.env.N8N_USER_FOLDER = userFolder;
-  process.env.N8N_DEFAULT_BINARY_DATA_MODE = 'default';
+  process.env.N8N_DEFAULT_BINARY_DATA_MODE = 'filesystem';
+  // The package uses n8n's file store only if it knows that it runs in n8n.
+  process.env.N8N_VERSION = '3.8.3';
   // Silence n8n, which would log every node error that tests cause on purpose.
   process.env.N8N_LOG_LEVEL = 'silent';
   const core = await import('n8n-core');
   const workflow = await import('n8n-workflow');
   const { Container } = await import('@n8n/di');
-  await Container.get(core.BinaryDataService).init();
+  const files = Container.get(core.BinaryDataService);
+  await files.init();
   // Initialise the expression engine with n8n's default settings.
   await workflow.Expression.initExpressionEngine({
     engine: 'vm',
@@ -223,7 +234,7 @@ async function loadN8n(cheapIsolates: boolean) {
     bridgeMemoryLimit: 128,
     ...(cheapIsolates && { lazyAcquire: true, compileCache: true }),
   });
-  return { core, workflow };
+  return { core, workflow, files };
 }
 
 function nodesOf(task: Task): INode[] {
@@ -274,6 +285,7 @@ function additionalData(
     },
     hooks,
     executionId,
+    binaryDataAccess: fileAccessRule(),
     currentNodeExecutionIndex: 0,
     webhookWaitingBaseUrl: 'http://localhost/webhook-waiting',
     formWaitingBaseUrl: 'http://localhost/form-waiting',

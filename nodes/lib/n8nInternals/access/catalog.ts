@@ -88,7 +88,7 @@ export const INTERNALS = {
     effect: 'A manually retried execution may dispatch its tasks again.',
   },
   file_store: {
-    problem: 'BinaryDataService.store or one of its methods for deleting is missing',
+    problem: 'BinaryDataService.store or one of its methods for reading and deleting is missing',
     effect: 'Files are stored in Redis, so a task or a result can have at most 1 MiB of them.',
   },
   workflow_nodes: {

@@ -62,6 +62,8 @@ interface AdditionalData {
   readonly executeWorkflow?: IWorkflowExecuteAdditionalData['executeWorkflow'];
   /** The public base URL for resuming waiting executions, to which the execution ID is appended. */
   readonly webhookWaitingBaseUrl?: string;
+  /** n8n 3's rule for the files that a workflow may read. */
+  readonly binaryDataAccess?: IWorkflowExecuteAdditionalData['binaryDataAccess'];
   /** Present when n8n records traces. */
   readonly otel?: IWorkflowExecuteAdditionalData['otel'];
 }

@@ -37,6 +37,13 @@ export const N8N_TEXTS = {
     continues: 'cannot run a trigger that waits',
     since: '2.40.7',
   },
+  /** The property that marks an error by which a policy, such as an execution limit, refuses something. */
+  policyRefusal: { ...ofWorkflow('isPolicyRefusal'), since: '3.8.0' },
+  fileRefused: {
+    from: ['n8n-core'],
+    wordings: ['This binary data is not available to the current workflow.'],
+    since: '3.8.0',
+  },
   /** Ends the error of a successful execution whose job stalled, and whose data the main process could not read. */
   unreadableResult: {
     from: ['n8n'],

@@ -10,17 +10,25 @@ import {
   RejectedError,
   UnavailableError,
 } from '../../../../src/internal';
+import { additionalData } from '../access/context';
 import { n8nVersion } from '../access/environment';
+import { wordingsOf } from '../access/n8nTexts';
 import { type ReportContext, reportMissing } from '../access/report';
 import { n8nService } from '../access/services';
+import type { ExecutionRecord } from '../otherExecutions/executionRecord';
 
 /*
  * Keeps files in n8n's own storage, at a location that belongs to no execution, so that n8n never prunes them. The
  * editor cannot open such a file, and an item must always get a copy.
+ *
+ * n8n 3's helpers let a node read only the files of its own workflow. The service checks nothing, so it must never get
+ * an ID from an item before n8n's rule has allowed that ID.
  */
 
 interface BinaryDataService {
   store(location: object, content: Readable, file: object): Promise<{ readonly id?: string }>;
+  getAsStream(id: string): Promise<Readable>;
+  getMetadata: IExecuteFunctions['helpers']['getBinaryMetadata'];
   deleteMany(locations: readonly object[]): Promise<void>;
   deleteManyByBinaryDataId(ids: readonly string[]): Promise<void>;
 }
@@ -42,12 +50,19 @@ const locationOf = (folder: string) => ({
   sourceId: sourceOf(folder),
 });
 
+const METHODS = [
+  'store',
+  'getAsStream',
+  'getMetadata',
+  'deleteMany',
+  'deleteManyByBinaryDataId',
+] as const;
+
 function findService(context: FileContext): BinaryDataService | undefined {
   // Outside n8n, looking for the service would create n8n's folder in the user's home.
   if (n8nVersion() === undefined) return undefined;
   const service = n8nService<BinaryDataService>('BinaryDataService');
-  if (service?.store && service.deleteMany && service.deleteManyByBinaryDataId)
-    return service as BinaryDataService;
+  if (METHODS.every((method) => service?.[method])) return service as BinaryDataService;
   reportMissing(context, 'file_store');
   return undefined;
 }
@@ -63,7 +78,8 @@ export function fileStoreOf(context: FileContext): FileStore {
       const file = { mimeType: 'application/octet-stream' };
       return (await inStore(() => service.store(locationOf(folder), content, file))).id;
     },
-    open: (id) => inStore(() => context.helpers.getBinaryStream(id)),
+    open: (id) =>
+      inStore(() => findService(context)?.getAsStream(id) ?? context.helpers.getBinaryStream(id)),
     remove: (folder, ids) =>
       inStore(async () => {
         const service = findService(context);
@@ -73,6 +89,40 @@ export function fileStoreOf(context: FileContext): FileStore {
         await service?.deleteMany([locationOf(folder), source]);
       }),
   };
+}
+
+/**
+ * Returns a view of a context for the files of another execution. It also reads the files that n8n's rule allows to one
+ * of `workflows`, or that n8n has granted to that execution.
+ */
+export function withAccessOf(
+  context: FileContext,
+  workflows: readonly string[],
+  granted?: string[],
+): FileContext {
+  async function serviceFor(id: string): Promise<BinaryDataService | undefined> {
+    const rule = additionalData(context).binaryDataAccess;
+    for (const workflow of workflows)
+      if (await rule?.isAllowed(id, workflow, granted)) return findService(context);
+    return undefined;
+  }
+  const helpers: FileContext['helpers'] = {
+    getBinaryStream: async (id) =>
+      await ((await serviceFor(id))?.getAsStream(id) ?? context.helpers.getBinaryStream(id)),
+    getBinaryMetadata: async (id) =>
+      await ((await serviceFor(id))?.getMetadata(id) ?? context.helpers.getBinaryMetadata(id)),
+  };
+  return Object.create(context, { helpers: { value: helpers } }) as FileContext;
+}
+
+/** Lets a sub-workflow read those of `ids` that n8n has granted to its caller. */
+export function passGrants(
+  caller: ExecutionRecord,
+  callee: ExecutionRecord,
+  ids: readonly string[],
+): void {
+  const passed = new Set(ids).intersection(new Set(caller.binaryDataAccess));
+  if (passed.size > 0) callee.binaryDataAccess = [...(callee.binaryDataAccess ?? []), ...passed];
 }
 
 /** The errors for an ID that names no file. The last is for an ID of a storage mode that this n8n does not use. */
@@ -90,6 +140,11 @@ export async function inStore<T>(operation: () => Promise<T>): Promise<T> {
       const hint =
         'n8n may have pruned the execution that it came from. Run the node that produces it again.';
       throw new RejectedError('not_found', "A file is no longer in n8n's file store.", hint);
+    }
+    if (wordingsOf('fileRefused').includes(messageOf(error))) {
+      const hint =
+        'It belongs to another workflow, or to an execution that n8n has pruned. Load the file in this workflow.';
+      throw new RejectedError('not_found', 'n8n does not let this workflow read a file.', hint);
     }
     const cause =
       code === 'ENOENT' ? 'a folder has disappeared' : messageOf(error).replace(UUID, '…');

@@ -1,11 +1,12 @@
 import { MAX_DELAY_MS, type RetryPolicy, maxBackoff } from '../../../base/domain/settings';
 import type { AttemptInfo, DeadLetterCause, Reason, Task } from '../../../base/domain/task';
-import type {
-  RunEnd,
-  RunError,
-  RunResult,
-  TaskOutcome,
-  TaskOutcomeKind,
+import {
+  REFUSED_BY_HOST,
+  type RunEnd,
+  type RunError,
+  type RunResult,
+  type TaskOutcome,
+  type TaskOutcomeKind,
 } from '../../../base/domain/outcome';
 import type { QuotaVerdict } from '../../../base/domain/waits';
 import { randomDelay, roundDelay } from '../../../base/rabbitmq/delayQueues';
@@ -146,6 +147,7 @@ function failed(
   given: RetryContext,
   withoutRetries: Reason = 'execution_failed',
 ): NextState {
+  if (error.name === REFUSED_BY_HOST) return postpone(error, given, retryDelay(error, given, true));
   if (error.remedy && given.policy.skipsFutile) {
     return deadLetter('execution_failed', error.remedy, error);
   }

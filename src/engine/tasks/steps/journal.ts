@@ -6,7 +6,7 @@ import type { RedisClient, WithRedis } from '../../../base/redis/client';
 import { reserveMemory } from '../../../base/redis/memory';
 import { seal, sealKeyOf, unseal } from './seal';
 import { isWrite, ROOT, type Step } from './step';
-import { type FileAccess, StepFiles } from './stepFiles';
+import { type FileAccess, filesOfSteps, StepFiles } from './stepFiles';
 import { type StepChanges, StepTree } from './stepTree';
 import { appendSteps, type AppendVerdict, type StoredJournal } from './storage';
 import { summarize } from './summary';
@@ -204,10 +204,8 @@ export class Journal {
     if (!files) return;
     const paid = this.steps.below(ROOT).filter(({ effect }) => effect === 'llm' || isWrite(effect));
     for (const step of paid) this.complete(step);
-    const ids = paid
-      .flatMap((step) => step.files ?? [])
-      .filter((id) => !head.inputFiles?.includes(id));
-    await files.keep(this.withRedis, token, [...new Set(ids)]);
+    const made = filesOfSteps(this.steps, paid).filter(({ id }) => !head.inputFiles?.includes(id));
+    await files.keep(this.withRedis, token, made);
   }
 
   private async append(

@@ -48,6 +48,8 @@ export interface Step {
   readonly type: string;
   /** The name of the sub-workflow that has the node. */
   readonly workflow?: string | undefined;
+  /** The ID of the sub-workflow that the step has called last. */
+  callee?: string | undefined;
   /** For a node, the IDs of the nodes that its input came from. Otherwise a digest of the input. */
   readonly source: string;
   /** How often Loop Over Items had run in the same execution. */

@@ -1,3 +1,5 @@
+import type { Readable } from 'node:stream';
+
 import { UnavailableError } from '../../../../src/base/core/errors';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../src/base/core/time';
 import { MAX_FILE_BYTES } from '../../../../src/base/domain/files';
@@ -451,4 +453,22 @@ test("a payload that a task's data only mentions is kept for its dead letter too
   await settled(1);
   const key = `${world.keys.prefix}:1:{${claim.slice('claim:'.length)}}:claim`;
   expect(await world.keys.client.pttl(key)).toBeGreaterThan(29 * DAY_MS);
+});
+
+test('without a file store, Redis holds up to 1 MiB of files, and more fails with the remedy', async () => {
+  const put = (_folder: string, content: Readable) => content.toArray().then(() => undefined);
+  const keep = (...contents: string[]) =>
+    withRedis(world.redis, (redis) =>
+      storeFiles(
+        redis,
+        Object.assign(store, { put }),
+        contents.map((content) => fileOf(content)),
+        { ttlMs: HOUR_MS },
+      ),
+    );
+  expect(await read([await keep('a', '')])).toEqual(['a', '']);
+  await expect(keep('x'.repeat(2 ** 20 + 1))).rejects.toMatchObject({
+    message: expect.stringContaining("without n8n's file store the limit is 1 MiB"),
+    hint: expect.stringContaining('N8N_DEFAULT_BINARY_DATA_MODE'),
+  });
 });

@@ -314,3 +314,13 @@ test("a long reason leaves room for the remedy in a snoozed task's dead letter",
   const next = decide(outcome, after({ snoozedMs: DAY_MS }));
   expect(next).toMatchObject({ cause: { message: expect.stringMatching(/^.{300,490}task\.$/) } });
 });
+
+test.each<[string, Partial<RetryContext>]>([
+  ['in its last attempt', LAST],
+  ['without retries', NO_RETRY],
+  ['after a month', after({ ageMs: 30 * DAY_MS, snoozedMs: 30 * DAY_MS })],
+])('a task whose execution the host refuses waits and uses no attempt, even %s', (_when, given) => {
+  const refused = failed({ name: 'ExecutionRefused', refusal: 'closed', retryAfterMs: 60_000 });
+  expect(decide(refused, given)).toMatchObject({ kind: 'retry', counts: false, isFree: true });
+  expect(healthSignalOf(refused)).toBe('unavailable');
+});

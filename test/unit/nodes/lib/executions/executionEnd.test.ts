@@ -1,4 +1,5 @@
 import {
+  hasPolicyRefusalMarker,
   ManualExecutionCancelledError,
   NodeApiError,
   NodeOperationError,
@@ -70,16 +71,24 @@ test.each<[title: string, run: IRun | undefined, end: object]>([
   expect(endOf(given)).toMatchObject(end);
 });
 
+const REFUSED = { kind: 'failed', error: { name: 'ExecutionRefused', refusal: 'closed' } };
+
 test.each(['Engine 2.0', 'Engine v2'])(
   'a refusal by "%s" stops the trigger, and uses no attempt',
   async (engine) => {
     const emitError = jest.fn();
     const refusal = `${engine} cannot run a trigger that waits for its execution to finish yet.`;
     const end = await rejectedWith(new Error(refusal), { emitError, getNode: () => node });
-    expect(end).toMatchObject({ kind: 'failed', error: { refusal: 'closed' } });
+    expect(end).toMatchObject(REFUSED);
     expect(emitError).toHaveBeenCalledTimes(1);
   },
 );
+
+test('a refusal by an execution limit holds the task, and does not stop the trigger', async () => {
+  const error = Object.assign(new Error('The limit is reached'), { isPolicyRefusal: true });
+  expect(hasPolicyRefusalMarker(error)).toBe(true);
+  expect(await rejectedWith(error)).toMatchObject(REFUSED);
+});
 
 test("a chain's error inherits the HTTP status and Retry-After of its model's error", () => {
   const refused = Object.assign(new Error('429 Rate limit reached.'), {

@@ -4,8 +4,8 @@ import { runInParallel } from '../../../../../../nodes/RunInParallel/run';
 const contextIn = (mode: string) =>
   ({ getMode: () => mode, getWorkflowSettings: () => ({ engineType: 'v2' }) }) as never;
 
-test('Run in Parallel rejects Engine 2.0 before it sends a task', async () => {
-  await expect(runInParallel(contextIn('webhook'))).rejects.toThrow("is set to n8n's Engine 2.0");
+test('Run in Parallel rejects Engine v2 before it sends a task', async () => {
+  await expect(runInParallel(contextIn('webhook'))).rejects.toThrow("is set to n8n's Engine v2");
 });
 
 test.each([
@@ -15,7 +15,7 @@ test.each([
   ['error', false],
   ['retry', false],
 ])(
-  'for a workflow set to Engine 2.0 in execution mode "%s", isEngine2 returns %s',
+  'for a workflow set to Engine v2 in execution mode "%s", isEngine2 returns %s',
   (mode, expected) => {
     expect(isEngine2(contextIn(mode))).toBe(expected);
   },
