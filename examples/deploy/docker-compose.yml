@@ -34,7 +34,7 @@ x-n8n:
     N8N_UNVERIFIED_PACKAGES_ENABLED: 'true'
     # Test executions run on workers. n8n 3 always does this, n8n 2 only with this variable.
     OFFLOAD_MANUAL_EXECUTIONS_TO_WORKERS: 'true'
-    # In `external` mode, each n8n process would need a sidecar container to run Code nodes.
+    # n8n 3 deprecates this mode. In `external` mode, each n8n process would need a sidecar container to run Code nodes.
     N8N_RUNNERS_MODE: internal
     # Prefills the Agent Swarm credential and the two legacy credentials. n8n hides prefilled fields,
     # so remove this variable to connect to other servers.
