@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 
-import type { IExecuteFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, IRunExecutionData } from 'n8n-workflow';
 
 import {
   type FileStore,
@@ -15,7 +15,6 @@ import { n8nVersion } from '../access/environment';
 import { wordingsOf } from '../access/n8nTexts';
 import { type ReportContext, reportMissing } from '../access/report';
 import { n8nService } from '../access/services';
-import type { ExecutionRecord } from '../otherExecutions/executionRecord';
 
 /*
  * Keeps files in n8n's own storage, at a location that belongs to no execution, so that n8n never prunes them. The
@@ -117,8 +116,8 @@ export function withAccessOf(
 
 /** Lets a sub-workflow read those of `ids` that n8n has granted to its caller. */
 export function passGrants(
-  caller: ExecutionRecord,
-  callee: ExecutionRecord,
+  caller: IRunExecutionData,
+  callee: IRunExecutionData,
   ids: readonly string[],
 ): void {
   const passed = new Set(ids).intersection(new Set(caller.binaryDataAccess));

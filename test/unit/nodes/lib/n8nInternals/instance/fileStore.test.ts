@@ -1,16 +1,16 @@
 import { Readable } from 'node:stream';
 
-import { reportMissing } from '../../../../../nodes/lib/n8nInternals/access/report';
-import { fileStoreOf } from '../../../../../nodes/lib/n8nInternals/instance/fileStore';
+import { reportMissing } from '../../../../../../nodes/lib/n8nInternals/access/report';
+import { fileStoreOf } from '../../../../../../nodes/lib/n8nInternals/instance/fileStore';
 
 let mockService: object;
-jest.mock('../../../../../nodes/lib/n8nInternals/access/services', () => ({
+jest.mock('../../../../../../nodes/lib/n8nInternals/access/services', () => ({
   n8nService: () => mockService,
 }));
-jest.mock('../../../../../nodes/lib/n8nInternals/access/environment', () => ({
+jest.mock('../../../../../../nodes/lib/n8nInternals/access/environment', () => ({
   n8nVersion: () => '3.8.3',
 }));
-jest.mock('../../../../../nodes/lib/n8nInternals/access/report', () => ({
+jest.mock('../../../../../../nodes/lib/n8nInternals/access/report', () => ({
   reportMissing: jest.fn(),
 }));
 
