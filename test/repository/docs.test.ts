@@ -7,7 +7,6 @@ import { taskBodySchema } from '../../src/base/domain/taskBody';
 import { anchorsIn, fencedBlocks } from '../support/data/markdown';
 import { PAGES, textOf } from '../support/data/pages';
 import { INTERNALS } from '../../nodes/lib/n8nInternals/access/catalog';
-import { SUPPLEMENT, SUPPLEMENT_DATE } from '../../src/llm/prices/priceSupplement';
 
 const ROOT = join(__dirname, '../..');
 const { scripts, name, version } = JSON.parse(textOf('package.json')) as {
@@ -142,15 +141,6 @@ test('the reference of formats explains every reason of a dead letter', () => {
 
 test.each([...renderPages()])('docs/%s matches the output of npm run docs', (file, text) => {
   expect(textOf(`docs/${file}`)).toBe(text);
-});
-
-test("the manual has the price supplement's date and exactly its models", () => {
-  const [section = ''] =
-    /### The supplement[^]*?\n## /.exec(textOf('docs/reference/prices.md')) ?? [];
-  expect(section).toContain(SUPPLEMENT_DATE);
-  expect(section.match(/(?<=`)[a-z]+-[\w.-]+(?=`)/g)).toEqual(
-    Object.values(SUPPLEMENT).flatMap((models) => models.map(({ id }) => id)),
-  );
 });
 
 test('the manual lists every n8n internal that is checked at run time', () => {

@@ -10,7 +10,6 @@ import {
   providerOfPriceListId,
 } from '../providers/lookup';
 import { listPattern } from './listPattern';
-import { SUPPLEMENT, SUPPLEMENT_DATE } from './priceSupplement';
 
 /*
  * Looks up models in price lists that use the genai-prices format. That library only supplies the bundled data. Its
@@ -18,7 +17,7 @@ import { SUPPLEMENT, SUPPLEMENT_DATE } from './priceSupplement';
  */
 
 /** The bundled version of genai-prices and its publication date. Update both together. */
-export const BUNDLED = { version: '0.1.13', date: '2026-10-15' } as const;
+export const BUNDLED = { version: '0.4.3', date: '2027-01-07' } as const;
 
 export type Match = GenaiPrices.MatchLogic;
 
@@ -77,17 +76,6 @@ export const bundledList: PriceList = {
   findProvider: (by) => library().findProvider(by),
 };
 
-const supplementModels = new Map<string, readonly ListedModel[]>(Object.entries(SUPPLEMENT));
-
-/** The supplement's models under the library's providers, so that hosts such as Azure find their vendors' prices. */
-const supplementList: PriceList = {
-  date: SUPPLEMENT_DATE,
-  findProvider(by) {
-    const provider = bundledList.findProvider(by);
-    return provider && { ...provider, models: supplementModels.get(provider.id) ?? [] };
-  },
-};
-
 export async function bundledProviders(): Promise<readonly ListedProvider[]> {
   return (await library().waitForUpdate()) ?? [];
 }
@@ -142,7 +130,7 @@ export const isProprietaryModel = (name: string): boolean =>
   PROPRIETARY.test(withoutMaker(name.toLowerCase()));
 
 /**
- * Looks up a model in the price lists, and in the supplement if none of them matches.
+ * Looks up a model in the price lists.
  *
  * @param lists in order of precedence. An exact match in a later list beats a partial match in an earlier list
  */
@@ -153,7 +141,6 @@ export function findEntry(
 ): ListEntry | undefined {
   const name = modelName.toLowerCase().trim();
   const entries = lists.flatMap((list) => knownEntryIn(list, endpoint, name) ?? []);
-  if (entries.length === 0) return knownEntryIn(supplementList, endpoint, name);
   return entries.find(({ isGuess }) => !isGuess) ?? entries[0];
 }
 

@@ -9,8 +9,7 @@ import { notJson } from '../../base/messages/body';
 import { listPattern } from './listPattern';
 import type { ListedModel, ListedPrices, ListedProvider, Match } from './priceList';
 
-export const PRICE_LIST_URL =
-  'https://raw.githubusercontent.com/pydantic/genai-prices/main/prices/new_data/v2/data.json';
+export const PRICE_LIST_URL = 'https://genai-prices.pydantic.dev/v1/prices';
 
 export const LITELLM_ADVICE =
   'Use the keys input_mtok and output_mtok, in dollars per million tokens: multiply prices per token by 1,000,000.';

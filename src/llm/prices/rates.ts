@@ -34,21 +34,6 @@ export function tierOf(name = ''): string | undefined {
 const PRIORITY_FACTOR = 2;
 
 /**
- * Overrides for price list entries that are known to be outdated. An override applies only while the entry still has
- * the outdated input price, and the resulting cost is marked as an estimate.
- */
-const CORRECTIONS = [
-  {
-    // For this model, the price list contains the prices of a two-week launch promotion that began on 6 October 2026.
-    // The regular prices below come from a comment in the price list.
-    model: /^(mistralai\/)?mistral-large-4(-0)?$/,
-    from: Date.parse('2026-10-20'),
-    outdatedInput: 0.68,
-    prices: { input_mtok: 1.36, cache_read_mtok: 0.14, output_mtok: 4.18 },
-  },
-];
-
-/**
  * If a model has any of these rates, its cost is marked as an estimate. The price list or the reported usage lacks the
  * details for an exact cost. For example, Perplexity has several per-request fees, but only the highest is listed.
  */
@@ -59,16 +44,10 @@ export function listedRates(
   { model, isGuess, isBorrowed }: ListEntry,
   { input, serviceTier, at, baseRates = ['input_mtok'] }: RateConditions,
 ): AppliedRates | undefined {
-  const listed = standardRates(model, at, input);
-  if (listed === FREE) return { rates: listed, isEstimate: isGuess };
-  if (!baseRates.some((key) => key in listed)) return undefined;
-  const correction = CORRECTIONS.find(
-    (each) =>
-      each.model.test(model.id) && at >= each.from && listed.input_mtok === each.outdatedInput,
-  );
-  const standard = { ...listed, ...correction?.prices };
-  const isEstimate =
-    isGuess || correction !== undefined || INEXACT_KEYS.some((key) => key in listed);
+  const standard = standardRates(model, at, input);
+  if (standard === FREE) return { rates: standard, isEstimate: isGuess };
+  if (!baseRates.some((key) => key in standard)) return undefined;
+  const isEstimate = isGuess || INEXACT_KEYS.some((key) => key in standard);
   const tier = tierOf(serviceTier);
   if (tier === undefined) return { rates: standard, isEstimate };
   const variants = (model.price_variants ?? []).filter(
