@@ -2,8 +2,11 @@ import type { RE2JS as RE2JSClass } from 're2js';
 
 import { memoize } from '../../base/core/maps';
 
-/** Returns the position of the first match in a string. */
-type Search = (text: string) => { readonly start: number; readonly end: number } | undefined;
+/** Returns the position of the first match in a string, at or after the index `from`. */
+type Search = (
+  text: string,
+  from?: number,
+) => { readonly start: number; readonly end: number } | undefined;
 
 /**
  * Compiles a regular expression from a price list with RE2. Users can supply their own lists, and JavaScript's
@@ -13,21 +16,27 @@ type Search = (text: string) => { readonly start: number; readonly end: number }
  */
 export const listPattern: (source: string) => Search = memoize(compileWithExclusion);
 
-const EXCLUSION = '^(?!';
+/** Matches a negative lookahead after plain text, as in `^(?!` or `https://(?!`. Price lists use no other lookahead. */
+const EXCLUSION = /^(\^?[\w:/-]*)\(\?!/;
 
-/**
- * Compiles a pattern that may start with a negative lookahead, `^(?!…)`, the only lookahead that price lists use. RE2
- * has no lookaheads, so the exclusion is tested as a separate pattern.
- */
+/** RE2 has no lookaheads, so this tests a pattern's exclusion as a separate pattern. */
 function compileWithExclusion(source: string): Search {
-  if (!source.startsWith(EXCLUSION)) return compile(source);
+  const [opening, prefix] = EXCLUSION.exec(source) ?? [];
+  if (!opening) return compile(source);
   const end = endOfFirstGroup(source);
-  const excluded = compile(`^(?:${source.slice(EXCLUSION.length, end)}`);
+  const excluded = compile(`${prefix}(?:${source.slice(opening.length, end)}`);
   const rest = source.slice(end);
   // In `^(?!x)a|b`, the lookahead applies only to `a`, so text that starts with `x` can still match `b`. Such text is
   // tested with `others`, in which `a` is disabled by the never-matching prefix `[^\s\S]`.
-  const [allowed, others] = [compile(`^${rest}`), compile(`[^\\s\\S]${rest}`)];
-  return (text) => (excluded(text) ? others : allowed)(text);
+  const [allowed, others] = [compile(`${prefix}${rest}`), compile(`[^\\s\\S]${rest}`)];
+  return (text, from = 0) => {
+    for (let found = allowed(text, from); found; found = allowed(text, found.start + 1)) {
+      if (excluded(text, found.start)?.start !== found.start) return found;
+      const other = others(text, found.start);
+      if (other?.start === found.start) return other;
+    }
+    return undefined;
+  };
 }
 
 function endOfFirstGroup(source: string): number {
@@ -46,8 +55,9 @@ function compile(source: string): Search {
   // eslint-disable-next-line @typescript-eslint/no-require-imports
   const { RE2JS } = require('re2js') as { RE2JS: typeof RE2JSClass };
   const pattern = RE2JS.compile(RE2JS.translateRegExp(source));
-  return (text) => {
+  return (text, from = 0) => {
     const matcher = pattern.matcher(text);
-    return matcher.find() ? { start: matcher.start(), end: matcher.end() } : undefined;
+    const isFound = from <= text.length && matcher.find(from);
+    return isFound ? { start: matcher.start(), end: matcher.end() } : undefined;
   };
 }

@@ -12,9 +12,14 @@ const listWith = (apiPattern: string, regex: string) =>
     },
   ]);
 
-test('price list patterns, including leading negative lookaheads, match exactly as in JavaScript', async () => {
+test('price list patterns, including negative lookaheads, match exactly as in JavaScript', async () => {
   const providers = await bundledProviders();
-  const sources = new Set(['^(?!gpt)[a-z]+|mini', String.raw`^(?![(]|\(|(o|g))\w`]);
+  const sources = new Set([
+    '^(?!gpt)[a-z]+|mini',
+    String.raw`^(?![(]|\(|(o|g))\w`,
+    'gpt-5(?!-mini)',
+    'a(?!a)|aab',
+  ]);
   JSON.stringify(providers, (name, value: unknown) => {
     if (name === 'regex' || name === 'api_pattern') sources.add(String(value));
     return value;
@@ -22,13 +27,15 @@ test('price list patterns, including leading negative lookaheads, match exactly 
   const texts = [
     ...['gpt-5-mini-2025-08-07', 'o3', 'gemini-2.5-tts', 'gemini-tts-2', 'gemini-2.5', '(a', ''],
     ...['mistral-large', 'mistralai/mixtral', 'https://a.openai.azure.com/v1', 'https://api.x.ai'],
+    ...['https://claude.googleapis.com/v1', 'https://aiplatform.googleapis.com', 'aaab', 'aaa'],
+    ...['openai/gpt-5-mini', 'gpt-5-mini/gpt-5'],
   ];
   for (const source of sources) {
     const expected = texts.map((text) => {
       const match = new RegExp(source).exec(text);
       return match ? { start: match.index, end: match.index + match[0].length } : undefined;
     });
-    expect([source, texts.map(listPattern(source))]).toEqual([source, expected]);
+    expect([source, texts.map((text) => listPattern(source)(text))]).toEqual([source, expected]);
   }
 });
 
@@ -43,7 +50,7 @@ test('a price list is searched quickly even if its patterns would backtrack expo
   });
 });
 
-test.each(['a(?=b)', String.raw`(a)\1`, '^(?!a'])(
+test.each(['a(?=b)', 'a+(?!b)', String.raw`(a)\1`, '^(?!a'])(
   'a price list with the pattern %s, which RE2 cannot run, is rejected with the path to the entry',
   (regex) => {
     expect(() => parsePriceList(listWith('x', regex), 'file')).toThrow('acme > models > a > match');
