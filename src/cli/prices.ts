@@ -13,10 +13,10 @@ import { misspeltFields, parsePriceList, PRICE_LIST_URL } from '../llm/prices/pr
 import { type Review, reviewPriceList } from '../llm/prices/priceListReview';
 import { REFRESH_MS } from '../llm/prices/redisCache';
 import {
-  isInUse,
   readStoredPriceList,
   removePriceList,
   storePriceList,
+  takesPrecedence,
 } from '../llm/prices/storedPriceList';
 import { readTextFile } from '../base/messages/body';
 import { type RedisClient, withRedis } from '../base/redis/client';
@@ -98,9 +98,11 @@ interface Status {
 
 async function readStatus(redis: RedisClient): Promise<Status> {
   const stored = await readStoredPriceList(redis);
-  const why = stored?.providers ? 'is older than the bundled list' : 'cannot be read';
-  const ignored = `The loaded list of ${stored?.date} is ignored, because it ${why}. Load a newer list, or run "agent-swarm prices reset".`;
-  const loaded = isInUse(stored) ? stored : undefined;
+  const why = stored?.providers
+    ? 'is older than the bundled list, so it prices only the models that the bundled list lacks'
+    : 'is ignored, because it cannot be read';
+  const ignored = `The loaded list of ${stored?.date} ${why}. Load a newer list, or run "agent-swarm prices reset".`;
+  const loaded = takesPrecedence(stored) ? stored : undefined;
   const unusable = (loaded?.ignored ?? []).map(
     (model) =>
       `The loaded entry ${model} is ignored, because its prices are null or in LiteLLM's format. Correct the list, and load it again.`,
@@ -170,7 +172,7 @@ function checkDate(date: string, field: string): void {
     throw new ValidationError(
       field,
       `is ${date}, before the date of the bundled price list (${BUNDLED.date})`,
-      `The list would not be used. Download the current one from ${PRICE_LIST_URL}.`,
+      `Download the current list from ${PRICE_LIST_URL}. If your own prices still apply, specify today's date with --date.`,
     );
   }
 }

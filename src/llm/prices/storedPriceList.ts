@@ -76,7 +76,7 @@ const isUsable = (model: ListedModel): boolean =>
     .every(([key, price]) => price !== null && !key.includes('cost_per'));
 
 /** Whether the stored list is valid and at least as recent as the bundled list, which may be newer after an upgrade. */
-export const isInUse = (
+export const takesPrecedence = (
   stored: StoredPriceList | undefined,
 ): stored is StoredPriceList & { readonly providers: readonly ListedProvider[] } =>
   stored?.providers !== undefined && stored.date >= BUNDLED.date;
@@ -88,15 +88,17 @@ interface ListsInUse {
 
 const cache = new RedisCache<ListsInUse>();
 
-/** Returns the price lists in order of precedence: the operator's list, if it is in use, then the bundled list. */
+/** Returns the price lists in order of precedence, which is newest first. The operator's list wins a tie. */
 export async function priceListsInUse(redis: RedisClient): Promise<readonly PriceList[]> {
   const key = redis.keys.priceList();
   const { lists } = await cache.get(redis, key, async (previous) => {
     const digest = (await redis.ask((client) => client.hget(key, 'digest'))) ?? undefined;
     if (previous && previous.digest === digest) return previous;
     const stored = digest === undefined ? undefined : await readStoredPriceList(redis);
-    const loaded = isInUse(stored) ? [priceListOf(stored.date, stored.providers)] : [];
-    return { digest: stored?.digest, lists: [...loaded, bundledList] };
+    const loaded = stored?.providers ? [priceListOf(stored.date, stored.providers)] : [];
+    // An older list still prices the models that only it has, such as self-hosted ones.
+    const ordered = takesPrecedence(stored) ? [...loaded, bundledList] : [bundledList, ...loaded];
+    return { digest: stored?.digest, lists: ordered };
   });
   return lists;
 }

@@ -171,11 +171,14 @@ test('a stored entry whose only price is null is unpriced rather than free', asy
   expect(await price('gpt-9')).toBeUndefined();
 });
 
-test('a loaded price list that is older than the bundled list is ignored, and the CLI says so', async () => {
+test('a loaded price list that is older than the bundled list prices only the models that it adds, and the CLI says so', async () => {
   const { redis, price } = await newProcess();
-  await storePriceList(redis, '2026-01-01', SMALL_LIST);
-  expect(await price('gpt-9')).toBeUndefined();
-  expect((await prices()).out).toContain('2026-01-01 is ignored, because it is older');
+  const outdated = { ...NEW_MODEL, id: 'gpt-5-mini', match: { equals: 'gpt-5-mini' } };
+  const models = [NEW_MODEL, outdated];
+  await storePriceList(redis, '2026-01-01', [{ id: 'openai', api_pattern: 'https://', models }]);
+  expect(await price('gpt-5-mini')).toMatchObject({ cost: 450_000, listDate: BUNDLED.date });
+  expect(await price('gpt-9')).toMatchObject({ cost: 2_000_000, listDate: '2026-01-01' });
+  expect((await prices()).out).toContain('2026-01-01 is older than the bundled list');
 });
 
 describe('pricing behind an LLM gateway', () => {
