@@ -61,6 +61,8 @@ const grok: Model = {
 const MINI = 'gpt-5-mini';
 const SONNET = 'claude-sonnet-5';
 const FLASH = 'gemini-2.5-flash';
+/** A model whose audio input costs more than text. */
+const AUDIO = 'gemini-3-flash-preview';
 const LLAMA = 'meta-llama/llama-3.3-70b-instruct';
 const GATEWAY = 'http://litellm:4000/v1';
 const SEARCH = { builtInTools: { webSearch: {} } };
@@ -106,13 +108,14 @@ const EXACT: Row[] = [
   ['cache writes at a custom price', { ...claude(SONNET, HOUR), prices: { ...OWN, writtenForHour: 3 } }, messages(SONNET, { long: 50_000 }), 0.15502],
   ['a compaction', claude(SONNET), messages(SONNET, {}, { iterations: [{ type: 'compaction', input_tokens: 50_000, output_tokens: 100 }, { type: 'message', input_tokens: 10, output_tokens: 500 }] }), 0.10602],
   ["Gemini's thinking", google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, candidatesTokenCount: 100, thoughtsTokenCount: 400 }), 0.00425],
-  ['audio input', google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 10_000) }), 0.01125],
-  ['cached audio', google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 8000), cachedContentTokenCount: 6000, cacheTokensDetails: tokens('AUDIO', 5000) }), 0.00508],
+  ['audio input', google(AUDIO), gemini(AUDIO, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 10_000) }), 0.0115],
+  ['cached audio', google(AUDIO), gemini(AUDIO, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 8000), cachedContentTokenCount: 6000, cacheTokensDetails: tokens('AUDIO', 5000) }), 0.00555],
   ['image output', google('gemini-3.1-flash-image'), gemini('gemini-3.1-flash-image', { promptTokenCount: 100, candidatesTokenCount: 1120, candidatesTokensDetails: tokens('IMAGE', 1120), totalTokenCount: 1220 }), 0.06725],
   ['an alias of Gemini', google('gemini-pro-latest'), gemini('gemini-3.1-pro-preview', GEMINI_USAGE), 0.026],
   ['OpenRouter with a fingerprint', openRouter(LLAMA), chat(LLAMA, { cost: 0.00924 }, { system_fingerprint: 'fp' }), 0.00924],
   ['OpenRouter without a fingerprint', openRouter(LLAMA), chat(LLAMA, { cost: 0.00924 }), 0.00924],
   ['openrouter/auto', openRouter('openrouter/auto'), chat(`anthropic/${SONNET}`, { cost: 0.025 }), 0.025],
+  ['Mistral Large 4, whose promotion has ended', compatible('mistral-large-4', 'https://api.mistral.ai/v1'), chat('mistral-large-4'), 0.00805],
   ['an :online model', openRouter(`google/${FLASH}:online`), chat(`google/${FLASH}`, { cost: 0.02425 }), 0.02425],
   ['a model that is newer than the price list', openRouter('maker/new'), chat('maker/new', { cost: 0.01 }), 0.01],
   ['a free model at OpenRouter', openRouter('maker/new:free'), chat('maker/new:free', { cost: 0 }), 0],
@@ -132,7 +135,6 @@ const ESTIMATED: Row[] = [
   ['Code Interpreter', openAi(MINI), responsesApi(MINI, { items: toolCalls(2, 'code_interpreter_call') }), 0.0335],
   ['an unknown count', openAiChat(MINI), chat(MINI, { hologram_tokens: 9 }), 0.0035],
   ['a search model', openAiChat('gpt-4o-search-preview'), chat('gpt-4o-search-preview'), 0.04],
-  ['Mistral Large 4, whose promotion has ended', compatible('mistral-large-4', 'https://api.mistral.ai/v1'), chat('mistral-large-4'), 0.01569],
 ];
 
 test.each(ESTIMATED)('the cost of an LLM request is marked as an estimate for %s', (...row) =>

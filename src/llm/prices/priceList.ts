@@ -1,6 +1,6 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
-import { firstIn } from '../../base/core/fields';
+import { fieldsIn, firstIn } from '../../base/core/fields';
 import { getOrInsert, setNewest } from '../../base/core/maps';
 import {
   COMPATIBLE,
@@ -157,11 +157,27 @@ function knownEntryIn(list: PriceList, endpoint: Endpoint, name: string): ListEn
 
 function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {
   const listed = listedProviderOf(list, endpoint);
-  const suffixes = providerAtHost(hostOf(endpoint.address))?.omittedSuffixes;
-  if (listed) return firstIn(spellings(name, suffixes), (each) => entryOf(list, listed, each));
+  const host = providerAtHost(hostOf(endpoint.address));
+  if (listed) {
+    const names = spellings(name, host?.omittedSuffixes);
+    const entry = firstIn(names, (each) => entryOf(list, listed, each));
+    const isVertex = (host?.name ?? endpoint.provider) === 'gcp.vertex_ai';
+    return entry && isVertex ? { ...entry, model: withoutRerouting(entry.model) } : entry;
+  }
   if (endpoint.provider !== COMPATIBLE || !isProprietaryModel(name)) return undefined;
   const maker = makerOf(list, withoutMaker(name));
   return maker && entryOf(list, maker, withoutMaker(name));
+}
+
+/**
+ * Since December 2026, the Gemini API serves two models with their successors, and the list has the successors' prices
+ * from then on. Vertex AI shares these entries, but keeps the earlier prices (see the list's `price_comments`).
+ */
+function withoutRerouting(model: ListedModel): ListedModel {
+  const { id, prices } = model;
+  if (!/^gemini-2\.5-(pro|flash)$/.test(id) || !Array.isArray(prices)) return model;
+  const at = prices.findIndex((each) => fieldsIn(each.constraint).start_date === '2026-12-01');
+  return at > 0 ? { ...model, prices: prices.slice(0, at) } : model;
 }
 
 /** Returns the provider whose prices apply at an endpoint. */

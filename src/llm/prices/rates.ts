@@ -28,10 +28,11 @@ export function tierOf(name = ''): string | undefined {
 }
 
 /**
- * Price multiplier assumed for a priority or fast tier that has no listed price. Published multipliers range from 1.7
- * to 2.5.
+ * Returns the price multiplier assumed for a tier that has no listed price. Published multipliers range from 1.25 to 2.5
+ * for priority and fast tiers, and from 3 to 6 for `ultrafast`.
  */
-const PRIORITY_FACTOR = 2;
+const assumedFactor = (tier: string): number =>
+  tier === 'ultrafast' ? 6 : /^(priority|fast)/.test(tier) ? 2 : 1;
 
 /**
  * If a model has any of these rates, its cost is marked as an estimate. The price list or the reported usage lacks the
@@ -50,13 +51,15 @@ export function listedRates(
   const isEstimate = isGuess || INEXACT_KEYS.some((key) => key in standard);
   const tier = tierOf(serviceTier);
   if (tier === undefined) return { rates: standard, isEstimate };
+  // The list has Anthropic's fast mode under `speed`.
   const variants = (model.price_variants ?? []).filter(
     (each) =>
-      each.when.service_tier === tier && Object.keys(each.when).length === 1 && holds(each, at),
+      (each.when.service_tier ?? each.when.speed) === tier &&
+      Object.keys(each.when).length === 1 &&
+      holds(each, at),
   );
   if (variants.length === 0) {
-    const factor = tier === 'priority' || tier === 'fast' ? PRIORITY_FACTOR : 1;
-    return { rates: scaleTokenRates(standard, () => factor), isEstimate: true };
+    return { rates: scaleTokenRates(standard, () => assumedFactor(tier)), isEstimate: true };
   }
   // If several variants define the same rate, the first variant wins.
   const rates = variants.reduceRight<Rates>(

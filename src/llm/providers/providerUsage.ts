@@ -270,8 +270,8 @@ function modalitiesIn(usage: Fields): CallUsage['modalities'] {
  * treated as tiers, because they carry surcharges.
  */
 function serviceTierIn(usage: Fields): string | undefined {
+  if (usage.inference_geo === 'us') return usage.speed === 'fast' ? 'fast_us_only' : 'us_only';
   if (usage.speed === 'fast') return 'fast';
-  if (usage.inference_geo === 'us') return 'us_only';
   return stringIn(usage.service_tier ?? usage.serviceTier ?? usage.trafficType);
 }
 

@@ -26,7 +26,7 @@ test.each<[IDataObject, number]>([
   [{ model: 'text-embedding-3-small', inputTokens: 1e6 }, 0.02],
   [{ model: 'llama-3.3-70b-versatile', ...MILLION, options: { provider: 'Groq' } }, 1.38],
   // Each of the ten prompts stays below 200,000 tokens, above which this model charges higher rates.
-  [{ model: 'models/gemini-2.5-pro', inputTokens: 1e6, requests: 10 }, 1.25],
+  [{ model: 'models/gemini-3.1-pro-preview', inputTokens: 1e6, requests: 10 }, 2],
 ])(
   'Report Usage with %j adds $%d to the daily costs, even outside a task',
   async (parameters, dollars) => {

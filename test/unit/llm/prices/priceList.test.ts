@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { calcPrice } from '@pydantic/genai-prices';
+import { calcPrice, REMOTE_DATA_JSON_URL } from '@pydantic/genai-prices';
 
 import { formatError } from '../../../../src/base/core/errors';
 import { DAY_MS } from '../../../../src/base/core/time';
@@ -15,14 +15,15 @@ import {
   priceListOf,
 } from '../../../../src/llm/prices/priceList';
 import { isPriceListOld } from '../../../../src/llm/prices/priceListAge';
-import { parsePriceList } from '../../../../src/llm/prices/priceListFile';
+import { parsePriceList, PRICE_LIST_URL } from '../../../../src/llm/prices/priceListFile';
 import { listedTariff } from '../../../../src/llm/prices/tariffs';
 
-test('the recorded version and date of the bundled price list match the installed genai-prices', async () => {
+test('the recorded version, date and URL of the bundled price list match the installed genai-prices', async () => {
   const file = join(__dirname, '../../../../node_modules/@pydantic/genai-prices/package.json');
   const { version } = JSON.parse(readFileSync(file, 'utf8')) as { version: string };
-  // After an upgrade, set BUNDLED from `npm view @pydantic/genai-prices time`, and review CORRECTIONS.
+  // After an upgrade, set BUNDLED from `npm view @pydantic/genai-prices time`.
   expect(version).toBe(BUNDLED.version);
+  expect(PRICE_LIST_URL).toBe(REMOTE_DATA_JSON_URL);
   const verified = JSON.stringify(await bundledProviders()).match(
     /(?<=verified on )\d{4}-\d\d-\d\d/g,
   );
@@ -42,6 +43,8 @@ test("every model's cost matches genai-prices, with the bundled list and with a 
     { time: '2026-10-16T03:00:00Z', input: 10_000, serviceTier: 'default' },
     { time: '2026-10-16T20:00:00Z', input: 300_000, serviceTier: 'flex' },
     { time: '2027-02-01T08:00:00Z', input: 250_000, serviceTier: 'priority' },
+    { time: '2027-01-10T08:00:00Z', input: 10_000, serviceTier: 'fast' },
+    { time: '2027-03-01T08:00:00Z', input: 300_000, serviceTier: 'ultrafast' },
   ];
   const different: string[] = [];
   let compared = 0;
@@ -54,7 +57,7 @@ test("every model's cost matches genai-prices, with the bundled list and with a 
       const theirs = calcPrice(usage, id, {
         providerId,
         timestamp,
-        priceContext: { service_tier: serviceTier },
+        priceContext: { service_tier: serviceTier, speed: serviceTier },
       });
       for (const list of theirs ? [bundledList, loaded] : []) {
         const entry = findEntry([list], { provider: providerId }, id);

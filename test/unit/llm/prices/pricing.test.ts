@@ -46,6 +46,9 @@ describe('the upper bound of a price quote', () => {
     ['plain text', 'openai gpt-5-mini', {}, {}, 0.0035],
     ['the priority tier', 'openai gpt-5.5', { service_tier: 'priority' }, {}, 0.1625],
     ['the flex tier', 'openai gpt-5.5', { service_tier: 'flex' }, {}, 0.0325],
+    ["Anthropic's fast mode", 'anthropic claude-opus-5-5', { speed: 'fast' }, { serviceTier: 'fast' }, 0.1],
+    ['the ultrafast tier of a model that has no price for it', 'openai gpt-5-mini', { service_tier: 'ultrafast' }, {}, 0.021],
+    ["Perplexity's dearer search type", 'openai_compatible perplexity/sonar https://api.perplexity.ai', { tools: SEARCH, max_tool_calls: 2 }, { input: 26_000, toolCalls: { webSearch: 2 } }, 0.01275],
     ['automatic cache writes', 'openai gpt-6-sol', {}, { written: 10_000 }, 0.03],
     ['Claude without caching', 'anthropic claude-sonnet-5', {}, {}, 0.025],
     ['caching for 5 minutes', 'anthropic claude-sonnet-5', { content: { cache_control: { type: 'ephemeral' } } }, { written: 10_000 }, 0.03],
@@ -54,7 +57,7 @@ describe('the upper bound of a price quote', () => {
     ['custom prices', 'ollama ours', {}, {}, 0.025, OWN],
     ['three choices', 'openai gpt-5-mini', { n: 3 }, { output: 1500 }, 0.0055],
     ['audio output', 'openai gpt-audio', { modalities: ['text', 'audio'] }, { modalities: { audio: { output: 500 } } }, 0.057],
-    ['audio input', 'gcp.gemini gemini-2.5-flash', { content: { type: 'image_url', image_url: { url: 'data:audio/mp3;base64,' } } }, { modalities: { audio: { input: 10_000 } } }, 0.01125],
+    ['audio input', 'gcp.vertex_ai gemini-2.5-flash', { content: { type: 'image_url', image_url: { url: 'data:audio/mp3;base64,' } } }, { modalities: { audio: { input: 10_000 } } }, 0.01125],
     ['an image model', 'gcp.gemini gemini-3.1-flash-image', {}, { modalities: { image: { output: 500 } } }, 0.035],
     ['a thinking budget', 'openai_compatible qwen http://127.0.0.1', { thinking_budget: 1000 }, { output: 1500 }, 0.035, OWN],
     ['two searches', 'openai gpt-5-mini', { tools: SEARCH, max_tool_calls: 2 }, { input: 26_000, toolCalls: { webSearch: 2 } }, 0.0275],
@@ -98,7 +101,7 @@ test.each([
   ['openai gpt-6.9-sol', 'unpriced'],
   ['openai gpt-6.2-sol-pro', 'unpriced'],
   ['groq gpt-6.2-sol', 'unpriced'],
-  ['openai_compatible openai/gpt-6.2-sol https://openrouter.ai/api/v1', 'stated_later'],
+  ['openai_compatible openai/gpt-6.9-sol https://openrouter.ai/api/v1', 'stated_later'],
   ['openai whisper-1', 'unpriced'],
 ])('the price quote for %s has the kind "%s"', async (model, kind) => {
   expect((await requestTo(model)).quote()).toEqual({ kind });
@@ -116,6 +119,12 @@ test.each<[model: string, used: Partial<CallUsage>, dollars: number, own?: OwnPr
   ['openai_compatible openai/gpt-6.2-sol http://127.0.0.1/v1', { serviceTier: 'fast' }, 0.05],
   ['anthropic claude-fable-5-2', { written: 10_000, writtenForHour: 5000 }, 0.15],
   ['gcp.vertex_ai claude-sonnet-5-6@20261221', {}, 0.025],
+  ['openai gpt-5.6-sol', {}, 0.065],
+  ['anthropic claude-opus-5-5', { serviceTier: 'fast', cached: 5000 }, 0.062],
+  ['gcp.gemini gemini-live-1', { cached: 10_000, modalities: { video: { input: 10_000, cached: 10_000 } } }, 0.00275],
+  ['gcp.gemini gemini-2.5-pro', {}, 0.01875],
+  ['gcp.vertex_ai gemini-2.5-pro', {}, 0.0175],
+  ['openai_compatible gemini-2.5-pro https://us-central1-aiplatform.googleapis.com/v1', { input: 300_000 }, 0.7575],
   ['gcp.gemini models/gemini-4-neon', { cached: 10_000 }, 0.009],
 ])('the recent model %s with the usage %j costs exactly %d dollars', async (...[model, used, dollars, own]) => {
   const { price } = await requestTo(model, {}, own);
@@ -142,6 +151,7 @@ test('a price quote includes the Redis error if the model has no built-in price 
 // prettier-ignore
 test.each<[what: string, model: string, used: Partial<CallUsage>, dollars: number, own?: OwnPrices | undefined, responding?: string]>([
   ['a tier without a price', 'x_ai grok-4.3', { serviceTier: 'priority' }, 0.0275],
+  ['fast mode with US-only inference', 'anthropic claude-opus-5-5', readCharges({ usages: [{ speed: 'fast', inference_geo: 'us' }] }), 0.1],
   ["OpenAI's tier at Azure", 'azure.ai.openai gpt-5.5', { serviceTier: 'priority' }, 0.1625],
   ['audio without a price', 'openai gpt-4o-audio-preview', { modalities: { audio: { output: 500 } } }, 0.03],
   ['a generated image', 'openai gpt-5-mini', { toolCalls: { imageGeneration: 1 } }, 0.1735],
@@ -151,7 +161,7 @@ test.each<[what: string, model: string, used: Partial<CallUsage>, dollars: numbe
   ['data residency', 'openai gpt-5-mini https://eu.api.openai.com/v1', {}, 0.0035],
   ['cache reads that the custom prices omit', 'openai gpt-5-mini', { cached: 5000 }, 0.025, OWN],
   ['cache writes with neither a listed nor a custom price', 'anthropic ours', { written: 10_000 }, 0.03, OWN],
-  ['audio at custom prices', 'gcp.gemini gemini-2.5-flash', { modalities: { audio: { input: 10_000 } } }, 0.025, { input: 0.6, output: 10 }],
+  ['audio at custom prices', 'gcp.vertex_ai gemini-2.5-flash', { modalities: { audio: { input: 10_000 } } }, 0.025, { input: 0.6, output: 10 }],
   ['a service tier at custom prices', 'openai gpt-5.5', { serviceTier: 'flex' }, 0.025, OWN],
   ['a long context at custom prices', 'openai gpt-5.5', { input: 300_000 }, 0.605, OWN],
 ])('the cost of an LLM request is marked as an estimate for %s', async (...[, model, used, dollars, own, responding]) => {

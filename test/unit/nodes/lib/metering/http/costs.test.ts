@@ -35,6 +35,8 @@ const ANTHROPIC = 'api.anthropic.com/v1/messages';
 const INTERACTIONS = 'generativelanguage.googleapis.com/v1beta/interactions';
 const OCR = 'api.mistral.ai/v1/ocr';
 const [FLASH, SONNET] = ['gemini-2.5-flash', 'claude-sonnet-4-6'];
+/** A model whose audio input costs more than text. */
+const AUDIO = 'gemini-3-flash-preview';
 
 const TOKENS = { input_tokens: 10_000, output_tokens: 500 };
 const TOTALS = { total_input_tokens: 10_000, total_output_tokens: 500, total_tokens: 10_500 };
@@ -56,7 +58,7 @@ test.each<Row>([
   ['Interactions', INTERACTIONS, FLASH, interaction(), 0.00425],
   ['a stream of Interactions', INTERACTIONS, FLASH, [{ event_type: 'step.delta', delta: { text: 'Yes' } }, { event_type: 'interaction.completed', interaction: interaction() }], 0.00425],
   ['Interactions with thoughts, and tool results outside the total', INTERACTIONS, FLASH, interaction({ total_thought_tokens: 500, total_tool_use_tokens: 1000, total_tokens: 11_000 }), 0.0058],
-  ['Interactions with cached audio', INTERACTIONS, FLASH, interaction({ total_cached_tokens: 6000, input_tokens_by_modality: [{ modality: 'audio', tokens: 8000 }], cached_tokens_by_modality: [{ modality: 'audio', tokens: 5000 }] }), 0.00508],
+  ['Interactions with cached audio', INTERACTIONS, AUDIO, { ...interaction({ total_cached_tokens: 6000, input_tokens_by_modality: [{ modality: 'audio', tokens: 8000 }], cached_tokens_by_modality: [{ modality: 'audio', tokens: 5000 }] }), model: AUDIO }, 0.00555],
   ['a multi-region host of Vertex AI', `aiplatform.eu.rep.googleapis.com/v1/models/${FLASH}:generateContent`, '', gemini(FLASH, GEMINI).body, 0.00425],
   ["Bedrock's OpenAI-compatible host", 'bedrock-mantle.us-east-1.api.aws/v1/responses', 'openai.gpt-oss-120b', { usage: TOKENS }, 0.0018],
   ["Together's second host", 'api.together.ai/v1/chat/completions', 'meta-llama/Llama-3.3-70B-Instruct-Turbo', { usage: TOKENS }, 0.00924],
