@@ -129,6 +129,26 @@ function callbackSettings({ environment = {} }) {
   return Object.fromEntries(unset.map((name) => [name, `\${${name}:-}`]));
 }
 
+/** The seconds in each unit of a duration as Compose prints it, such as `1h0m30s`. Smaller units are ignored. */
+const SECONDS = { h: 3600, m: 60, s: 1 };
+
+/**
+ * Gives n8n ten seconds more to stop than its own shutdown timeout, unless the service has more. Docker's default of ten
+ * seconds would kill n8n while the trigger waits for running executions, and their writes in flight would be repeated.
+ *
+ * @type {(service: Service) => {stop_grace_period?: string}}
+ */
+function timeToStop({ environment = {}, stop_grace_period: own = '' }) {
+  // A worker still prefers the deprecated QUEUE_WORKER_TIMEOUT. n8n's default is 30 seconds.
+  const { N8N_GRACEFUL_SHUTDOWN_TIMEOUT: timeout, QUEUE_WORKER_TIMEOUT: ofWorker } = environment;
+  const needed = Math.max(Number(timeout) || 30, Number(ofWorker) || 0) + 10;
+  const seconds = [...own.matchAll(/([\d.]+)([a-zµ]+)/g)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * (SECONDS[unit] ?? 0),
+    0,
+  );
+  return seconds >= needed ? {} : { stop_grace_period: `${needed}s` };
+}
+
 /**
  * Dependencies that only set the start order. Compose warns if such a service has failed or been pruned, and goes on.
  *
@@ -151,6 +171,7 @@ function overrideFor(project, services, options) {
         N8N_UNVERIFIED_PACKAGES_ENABLED: 'true',
         ...callbackSettings(project.services[name]),
       },
+      ...timeToStop(project.services[name]),
       // A changed label makes Compose replace the container, so that n8n loads an updated package.
       labels: { 'agent-swarm.checksum': checksum },
       depends_on: {

@@ -14,6 +14,7 @@ import { join } from 'node:path/posix';
  * @property {string[]} [volumes_from]
  * @property {Record<string, object | null>} [networks]
  * @property {string} [network_mode]
+ * @property {string} [stop_grace_period]
  *
  * @typedef {object} Project The output of `docker compose config --format json`.
  * @property {string} name

@@ -26,6 +26,7 @@ test.each([
     for (const name of names) {
       expect(after[name]).toMatchObject({
         environment: { N8N_UNVERIFIED_PACKAGES_ENABLED: 'true' },
+        stop_grace_period: '40s',
         depends_on: { [INSTALLER]: { condition: 'service_completed_successfully' } },
       });
       const { networks = {}, volumes = [], depends_on: needs } = after[name] ?? {};
@@ -47,3 +48,27 @@ test.each([
     }
   },
 );
+
+test('an n8n service gets ten seconds more to stop than its shutdown timeout, unless it has a longer time', async () => {
+  const cases = {
+    shorter: [{ stop_grace_period: '15s' }, '40s'],
+    milliseconds: [{ stop_grace_period: '500ms' }, '40s'],
+    longer: [{ stop_grace_period: '1m5s' }, '1m5s'],
+    hour: [{ stop_grace_period: '1h' }, '1h0m0s'],
+    patient: [{ environment: { N8N_GRACEFUL_SHUTDOWN_TIMEOUT: 300 } }, '5m10s'],
+    blank: [{ environment: { N8N_GRACEFUL_SHUTDOWN_TIMEOUT: '' } }, '40s'],
+    worker: [{ command: 'worker', environment: { QUEUE_WORKER_TIMEOUT: 120 } }, '2m10s'],
+  } as const;
+  const n8n = { image: 'n8nio/n8n', volumes: ['data:/home/node/.n8n'] };
+  const services = Object.fromEntries(
+    Object.entries(cases).map(([name, [settings]]) => [name, { ...n8n, ...settings }]),
+  );
+  const project = await projectOf('single', {
+    'compose.yaml': JSON.stringify({ services, volumes: { data: {} } }),
+  });
+  await project.run('sh', SCRIPT);
+  const after = await project.services();
+  for (const [name, [, expected]] of Object.entries(cases)) {
+    expect([name, after[name]?.stop_grace_period]).toEqual([name, expected]);
+  }
+});

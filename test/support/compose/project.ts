@@ -16,6 +16,7 @@ export interface Service {
   readonly labels?: Record<string, string>;
   readonly volumes?: { source: string; target: string }[];
   readonly networks?: Record<string, { aliases?: string[] } | null>;
+  readonly stop_grace_period?: string;
   readonly ports?: object[];
   readonly depends_on?: Record<string, { condition: string; required: boolean }>;
 }
