@@ -1,6 +1,6 @@
 #!/bin/sh
 # Adds Agent Swarm to a new Compose project on a real Docker engine, checks that it works, and removes it.
-# Usage, in the root of the clone: try-compose.sh <add-agent-swarm.sh> <n8n version>
+# Usage, in the root of the clone: try-compose.sh <add-agent-swarm.sh> <n8n version> [<RabbitMQ series to upgrade to>]
 set -eux
 script=$(realpath "$1")
 project=$(mktemp -d)
@@ -23,6 +23,16 @@ docker compose pull n8n
 expect_nodes_after_restart
 retry 'docker compose exec -T agent-swarm agent-swarm doctor'
 retry 'curl --fail http://127.0.0.1:8780/healthz'
+
+# Upgrades the existing volume as docs/install.md describes.
+if [ -n "${3:-}" ]; then
+  docker compose exec -T agent-swarm-rabbitmq rabbitmqctl enable_feature_flag all
+  export AGENT_SWARM_RABBITMQ_VERSION="$3"
+  docker compose up --detach
+  retry 'docker compose exec -T agent-swarm agent-swarm doctor'
+  docker compose exec -T agent-swarm-rabbitmq rabbitmqctl enable_feature_flag all
+  docker compose exec -T agent-swarm-rabbitmq rabbitmqctl version | grep "^$3"
+fi
 
 # If the installer fails, n8n must start with the package that it has.
 echo 'services: { agent-swarm-install: { entrypoint: ["false"] } }' >failing.yaml
