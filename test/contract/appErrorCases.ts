@@ -126,6 +126,7 @@ export const APP_ERRORS: readonly AppErrorCase[] = [
   ['Postgres', 'a closed connection', 'outage', { kind: 'hangsUp' }],
   ['Postgres', 'too many clients', 'outage', postgres('login', '53300', 'sorry, too many clients already')],
   ['Postgres', 'only reserved connections', 'outage', postgres('login', '53300', 'remaining connection slots are reserved for roles with the SUPERUSER attribute')],
+  ['Postgres', "Supabase's full pooler", 'outage', postgres('login', 'XX000', '(EMAXCONNSESSION) max clients reached in session mode')],
   ['Postgres', 'a replica after a failover', 'outage', postgres('query', '25006', 'cannot execute INSERT in a read-only transaction')],
   ['Postgres', 'a wrong password', 'login', postgres('login', '28P01', 'password authentication failed for user "u"')],
   ['Postgres', 'a deadlock', 'continue', postgres('query', '40P01', 'deadlock detected')],

@@ -119,10 +119,10 @@ function dailyQuotaOf(
   waitMs: number | undefined,
   now: number,
 ): RunError['dailyQuota'] {
-  // Gemini asks for a wait of seconds even if the quota renews only at midnight.
+  if (waitMs !== undefined && waitMs > SHORT_WAIT_MS) return { resetsAt: now + waitMs };
+  // Gemini can ask for a wait of seconds even if the quota renews only at midnight.
   if (timeZone) return { resetsAt: endOfPeriod(dayIn(timeZone, now), timeZone) };
-  if (waitMs === undefined) return {};
-  return waitMs > SHORT_WAIT_MS ? { resetsAt: now + waitMs } : undefined;
+  return waitMs === undefined ? {} : undefined;
 }
 
 /** Returns the name of the credential with which a node logs in. A node can keep others that it no longer uses. */

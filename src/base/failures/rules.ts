@@ -29,21 +29,28 @@ const LOGIN_FAILURE =
 const DATABASE_CONFLICT =
   /^(deadlock detected|could not (serialize access|obtain lock)|canceling statement due to (statement|lock) timeout|Transaction .{0,30} was deadlocked|WriteConflict|SQLITE_BUSY)/i;
 const NO_ANSWER =
-  /^((stream has been )?aborted$|Greeting never received|Connection (timeout|closed unexpectedly)|Unexpected socket close|remaining connection slots are reserved|max client connections reached|timeout exceeded when trying to connect|cannot execute .{1,30} in a read-only transaction)/i;
+  /^((stream has been )?aborted$|Greeting never received|Connection (timeout|closed unexpectedly)|Unexpected socket close|remaining connection slots are reserved|timeout exceeded when trying to connect|cannot execute .{1,30} in a read-only transaction)/i;
 
 /** Words for an account's funds. Token budgets, such as "thinking budget", are excluded. */
 const MONEY =
-  'credits?|balance|funds|invoices|free[ _](quota|tier)|(?<!(thinking|reasoning|token)[ _])budget|(spend|spending|billing|credit|usage)[ _](limit|cap)s?';
+  'credits?|balance|funds|invoices|(?<!(thinking|reasoning|token)[ _])budget|(spend|spending|billing|credit|key)[ _](limit|cap)s?';
+/** Also has the words that providers use for both funds and rate limits. */
+const ALLOWANCE = `${MONEY}|free[ _](quota|tier)|usage[ _](limit|cap)s?`;
 const GONE =
   'exceed(ed|s)?|exhausted|depleted|used[ _]up|insufficient|not[ _]enough|too[ _]low|out[ _]of|reach(ed|ing)|overdue|unpaid';
 const GAP = String.raw`([ _][^\s_]+){0,5}[ _]`;
 /**
  * Matches out-of-funds errors: a word for funds (`MONEY`) near a word for "exhausted" (`GONE`), in either order, in
  * prose or in a snake_case code. A match directly after a quotation mark is ignored, because it is the name of a tool
- * or field.
+ * or field. So is a message that also describes a rate limit.
  */
 const NO_MONEY = new RegExp(
-  String.raw`(?<![\w'"])((${MONEY})${GAP}(${GONE})|(${GONE})${GAP}(${MONEY}))\b`,
+  String.raw`^(?!.*(rate[ -]limit|per[ -](second|min|hour)|in[ _-]flight)).*(?<![\w'"])((${MONEY})${GAP}(${GONE})|(${GONE})${GAP}(${MONEY}))\b`,
+  'is',
+);
+/** Like `NO_MONEY`, but too loose to outweigh a stated wait or the code of a rate limit. */
+const NO_ALLOWANCE = new RegExp(
+  String.raw`(?<![\w'"])((${ALLOWANCE})${GAP}(${GONE})|(${GONE})${GAP}(${ALLOWANCE}))\b`,
   'i',
 );
 const BUSY =
@@ -51,7 +58,8 @@ const BUSY =
 
 /**
  * The rules that classify errors. The first match wins. Codes are checked before messages, because ordinary rate limit
- * messages also mention quotas and billing.
+ * messages also mention quotas and billing. The exception is `NO_MONEY`: providers and gateways report exhausted funds
+ * with the code of a rate limit, or with the time at which a budget renews.
  *
  * Errors can come from any node, and a banking API, for example, mentions the balances and limits of its own customers.
  * Message rules therefore require a known provider's status and wording. Responses from an LLM API can only refer to
@@ -114,9 +122,9 @@ export const RULES: readonly Rule[] = [
   // Refusals over HTTP.
   {
     condition: 'closed',
-    code: /insufficient_(quota|credits?)|^exceeded_current_quota|^credit_balance|^(enforced|contract|organization|project)_(spend|usage)_limit|^billing_(error|hard_limit|disabled)|^Arrearage$|^AccountOverdue/i,
+    code: /insufficient_(quota|credits?)|^exceeded_current_quota|^credit_balance|^(enforced|contract|organization|project)_(spend|usage)_limit|^billing_(error|hard_limit|disabled)|^Arrearage$|^AccountOverdue|^blocked_api_access$|^meta:131042$/i,
     example:
-      'OpenAI `insufficient_quota`, Anthropic `enforced_spend_limit_reached`, Alibaba `Arrearage`',
+      'OpenAI `insufficient_quota`, Anthropic `enforced_spend_limit_reached`, Groq `blocked_api_access`, Alibaba `Arrearage`, WhatsApp 131042',
     source: SOURCE.openai,
   },
   {
@@ -144,6 +152,17 @@ export const RULES: readonly Rule[] = [
     code: /^dailyLimitExceeded$|^youtube\.quota$|PerDayPer/,
     daily: { timeZone: 'America/Los_Angeles' },
     example: "Google `dailyLimitExceeded`, YouTube's quota, and Gemini's requests per day",
+    source: SOURCE.gemini,
+  },
+  {
+    condition: 'rate_limited',
+    ofService: true,
+    isModel: true,
+    // Other providers use the same code for shorter windows.
+    code: /^quota_exceeded$/,
+    text: /daily/i,
+    daily: { timeZone: 'America/Los_Angeles' },
+    example: "`quota_exceeded` for the daily quota in Gemini's Interactions API",
     source: SOURCE.gemini,
   },
   {
@@ -184,23 +203,33 @@ export const RULES: readonly Rule[] = [
   },
   {
     condition: 'rate_limited',
-    statuses: [402, 403, 429],
-    hasWait: true,
-    example: 'GitHub 403 with Retry-After, OpenRouter 402 with Retry-After',
-    source: SOURCE.github,
-  },
-  {
-    condition: 'rate_limited',
     code: /in_flight_budget/i,
     example: 'OpenRouter `in_flight_budget_exhausted`',
     source: SOURCE.openrouter,
   },
   {
     condition: 'closed',
+    ofService: true,
     statuses: [402, 403, 429],
-    text: /^(?!.*\b(card|customer|wallet)\b).*(\bcredits (are|have been) (depleted|exhausted|used up)|\b(requires more|out of|insufficient|add( more)?|purchase|monthly included) credits|please add funds|^credit limit exceeded|^(402 )?insufficient balance$|key limit exceeded)/i,
+    isModel: true,
+    text: NO_MONEY,
     example:
-      'Gemini "Your prepayment credits are depleted", OpenRouter "This request requires more credits" and "Key limit exceeded", DeepSeek "Insufficient Balance"',
+      'OpenRouter "Budget limit exceeded" or LiteLLM "Exceeded budget", even with a wait or the code of a rate limit',
+    source: SOURCE.openrouter,
+  },
+  {
+    condition: 'rate_limited',
+    statuses: [402, 403, 429],
+    hasWait: true,
+    example: 'GitHub 403 with Retry-After, OpenRouter 402 with Retry-After',
+    source: SOURCE.github,
+  },
+  {
+    condition: 'closed',
+    statuses: [402, 403, 429],
+    text: /^(?!.*\b(card|customer|wallet|rate limits?)\b).*(\bcredits (are|have been) (depleted|exhausted|used up)|\b(requires more|out of|insufficient|add( more)?|purchase|monthly included) credits|please add funds|^credit limit exceeded|^(402 )?insufficient balance$|key limit exceeded|exceeded its monthly spending cap)/i,
+    example:
+      'Gemini "Your prepayment credits are depleted" and "exceeded its monthly spending cap", OpenRouter "This request requires more credits" and "Key limit exceeded", DeepSeek "Insufficient Balance"',
     source: SOURCE.openrouter,
   },
   {
@@ -252,7 +281,7 @@ export const RULES: readonly Rule[] = [
     condition: 'closed',
     statuses: [400, 401, 403, 412, 422, 429],
     isModel: true,
-    text: NO_MONEY,
+    text: NO_ALLOWANCE,
     example:
       'LiteLLM 422 "Budget has been exceeded", SiliconFlow 403 "account balance is insufficient", Fireworks 412 "reaching the monthly spending limit"',
     source: SOURCE.litellm,

@@ -82,6 +82,15 @@ export const SERVER_RULES: readonly Rule[] = [
     source: SOURCE.postgres,
   },
   {
+    condition: 'unavailable',
+    ofService: true,
+    statuses: [undefined],
+    // The pooler reports its errors as XX000, which is also PostgreSQL's code for any internal error.
+    text: /^(\(E[A-Z]+\) |MaxClientsInSessionMode: )?(max client(s| connections) reached|unable to check out connection from the pool)/i,
+    example: 'Supabase\'s connection pooler "max clients reached"',
+    source: SOURCE.drivers,
+  },
+  {
     condition: 'transient',
     ofService: true,
     code: /^sqlstate:(40001|40P01|55P03|57014)$/,

@@ -17,14 +17,14 @@ export const SOURCE = {
   mysql: 'https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html',
   sqlite: 'https://www.sqlite.org/rescode.html',
 
-  anthropic: 'https://docs.anthropic.com/en/api/errors',
+  anthropic: 'https://platform.claude.com/docs/en/api/errors',
   bedrock:
     'https://docs.aws.amazon.com/bedrock/latest/userguide/troubleshooting-api-error-codes.html',
   deepseek: 'https://api-docs.deepseek.com/quick_start/error_codes',
   gemini: 'https://ai.google.dev/gemini-api/docs/rate-limits',
   geminiErrors: 'https://ai.google.dev/gemini-api/docs/troubleshooting',
   litellm: 'https://docs.litellm.ai/docs/proxy/users',
-  openai: 'https://platform.openai.com/docs/guides/error-codes',
+  openai: 'https://developers.openai.com/api/docs/guides/error-codes',
   openrouter: 'https://openrouter.ai/docs/api-reference/errors',
 
   aws: 'https://docs.aws.amazon.com/STS/latest/APIReference/CommonErrors.html',
@@ -38,6 +38,7 @@ export const SOURCE = {
   salesforce:
     'https://developer.salesforce.com/docs/atlas.en-us.api.meta/api/sforce_api_calls_concepts_core_data_objects.htm',
   ses: 'https://docs.aws.amazon.com/ses/latest/dg/troubleshoot-smtp.html',
-  slack: 'https://api.slack.com/methods/chat.postMessage#errors',
-  whatsapp: 'https://developers.facebook.com/docs/whatsapp/cloud-api/support/error-codes',
+  slack: 'https://docs.slack.dev/reference/methods/chat.postMessage#errors',
+  whatsapp:
+    'https://developers.facebook.com/documentation/business-messaging/whatsapp/support/error-codes',
 } as const;

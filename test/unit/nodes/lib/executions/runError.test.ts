@@ -203,7 +203,7 @@ test.each<[failure: object, read: object]>([
 
 test.each<[string, object, object | undefined]>([
   [
-    "Gemini's renews at midnight in California, whatever wait it asks for",
+    "Gemini's renews at midnight in California, although it asks for a short wait",
     {
       details: [
         { violations: [{ quotaId: 'GenerateRequestsPerDayPerProjectPerModel' }] },
@@ -211,6 +211,16 @@ test.each<[string, object, object | undefined]>([
       ],
     },
     { resetsAt: Date.parse('2026-01-01T08:00:00Z') },
+  ],
+  [
+    "Gemini's renews after a long wait that it asks for",
+    {
+      details: [
+        { violations: [{ quotaId: 'GenerateRequestsPerDayPerProjectPerModel' }] },
+        { retryDelay: '7200s' },
+      ],
+    },
+    { resetsAt: NOW + 2 * HOUR_MS },
   ],
   [
     'one with a long wait renews then',
@@ -224,6 +234,33 @@ test.each<[string, object, object | undefined]>([
   ],
 ])('among daily quotas, %s', (_title, body, dailyQuota) => {
   expect(read({ status: 429, error: body })).toMatchObject({ refusal: 'rate_limited', dailyQuota });
+});
+
+test.each<[message: string, isModel: boolean, dailyQuota: object | undefined]>([
+  ['You have exceeded your daily quota.', true, { resetsAt: Date.parse('2026-01-01T08:00:00Z') }],
+  ['You have exceeded your daily quota.', false, undefined],
+  ['Too many tokens in this minute', true, undefined],
+])(
+  'the code `quota_exceeded` with "%s" (from an LLM API: %s) has the daily quota %j',
+  (message, isModel, dailyQuota) => {
+    const response = { status: 429, error: { code: 'quota_exceeded', message } };
+    const error = readRunError(response, [], { now: NOW, isModel });
+    expect(error).toMatchObject({ refusal: 'rate_limited', dailyQuota });
+  },
+);
+
+// prettier-ignore
+test.each([
+  ['Max client connections reached', 'unavailable'],
+  ['(EMAXCONN) max client connections reached, limit: 200', 'unavailable'],
+  ['MaxClientsInSessionMode: max clients reached - in Session mode max clients are limited to pool_size', 'unavailable'],
+  ['(EMAXCONNSESSION) max clients reached in session mode', 'unavailable'],
+  ['(ECHECKOUTTIMEOUT) unable to check out connection from the pool after 15000ms in Session mode', 'unavailable'],
+  ['Tenant or user not found', 'ordinary'],
+  ['cache lookup failed for type "max clients reached"', 'ordinary'],
+])('the PostgreSQL error XX000 "%s" is %s, with and without its code', (message, condition) => {
+  const errors = [{ message, code: 'XX000', severity: 'FATAL' }, { message }];
+  expect(errors.map((error) => read(error).condition)).toEqual([condition, condition]);
 });
 
 test('the `code` of an exception is no HTTP status', () => {
