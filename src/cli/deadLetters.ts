@@ -14,7 +14,7 @@ import { deadQueueOf } from '../base/domain/names';
 import type { ReplayStart } from '../base/failures/startingPoint';
 import type { JsonObject } from '../base/core/json';
 import { escapeControls, shorten } from '../base/core/text';
-import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { formatUsage } from '../llm/costReports/format';
 import {
   browse,
   type Browsed,
@@ -350,7 +350,6 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
       value === null ? [] : row(name, String(value)),
     ),
     ...(usage ? [row('usage', formatUsage(usage))] : []),
-    ...priceListWarning(usage).map((warning) => row('warning', warning)),
     ...attempts.map(({ at, error, delay_ms: delay, execution }, index) => {
       const retry = delay === undefined ? '' : `, retried after ${delay} ms`;
       const id = execution === undefined ? '' : `, execution ${execution}`;

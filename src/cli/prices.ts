@@ -8,7 +8,6 @@ import { currentTime, DAY_MS } from '../base/core/time';
 import { invalidValue } from '../base/core/values/text';
 import { readDate } from '../base/core/values/dates';
 import { BUNDLED, bundledProviders, type ListedProvider } from '../llm/prices/priceList';
-import { isPriceListOld, oldPriceListWarning } from '../llm/prices/priceListAge';
 import { misspeltFields, parsePriceList, PRICE_LIST_URL } from '../llm/prices/priceListFile';
 import { type Review, reviewPriceList } from '../llm/prices/priceListReview';
 import { REFRESH_MS } from '../llm/prices/redisCache';
@@ -68,14 +67,7 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
         changes.length > 0
           ? ['These prices differ from the bundled list:', ...changes.map((line) => `  ${line}`)]
           : ['No price differs from the bundled list.'];
-      terminal.out(
-        formatLines([
-          ...differences,
-          `${loaded} ${TAKES_EFFECT}`,
-          ...warnings,
-          ...ageWarnings(date),
-        ]),
-      );
+      terminal.out(formatLines([...differences, `${loaded} ${TAKES_EFFECT}`, ...warnings]));
     });
 
   withRedisFlags(command.command('reset'))
@@ -84,7 +76,7 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
       const line = (await using(flags, removePriceList))
         ? `The bundled price list of ${BUNDLED.date} applies again. ${TAKES_EFFECT}`
         : `No price list was loaded. The bundled list of ${BUNDLED.date} applies.`;
-      terminal.out(formatLines([line, ...ageWarnings(BUNDLED.date)]));
+      terminal.out(formatLines([line]));
     });
 }
 
@@ -113,7 +105,7 @@ async function readStatus(redis: RedisClient): Promise<Status> {
     date,
     models: modelsOf(loaded?.providers ?? (await bundledProviders())).size,
     bundled_date: BUNDLED.date,
-    warnings: [...(stored && !loaded ? [ignored] : unusable), ...ageWarnings(date)],
+    warnings: stored && !loaded ? [ignored] : unusable,
   };
 }
 
@@ -125,8 +117,6 @@ function describe({ source, date, models, warnings }: Status): string[] {
     ...warnings,
   ];
 }
-
-const ageWarnings = (date: string) => (isPriceListOld(date) ? [oldPriceListWarning(date)] : []);
 
 const modelsOf = (providers: readonly ListedProvider[]) =>
   new Set(providers.flatMap(({ id, models }) => models.map((model) => `${id} ${model.id}`)));

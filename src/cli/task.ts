@@ -16,7 +16,7 @@ import {
 } from '../operations/monitoring/keptSteps';
 import { ValidationError } from '../base/core/errors';
 import { counted } from '../base/core/format';
-import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { formatUsage } from '../llm/costReports/format';
 import { describeStep } from '../base/domain/failedSteps';
 import { formatOmission } from '../base/domain/result';
 import type { RedisClient } from '../base/redis/client';
@@ -223,7 +223,6 @@ function formatTask(task: ShownTask): string {
     ...(progress ? [`  progress: ${formatProgress(progress)}`] : []),
     ...(usage ? [`  ${formatUsage(usage)}`] : []),
     ...(task.swarm_usage ? [`  swarm: ${formatUsage(task.swarm_usage)}`] : []),
-    ...priceListWarning(task.swarm_usage ?? usage).map((warning) => `  ${warning}`),
     ...(result === undefined ? [] : [`  result: ${formatJson(result).trimEnd()}`]),
     ...(task.result_omitted
       ? [`  omitted from the result: ${formatOmission(task.result_omitted)}`]

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { counted, duration } from '../base/core/format';
 import { sleep } from '../base/core/timers';
 import { durationIn, numberIn } from '../base/core/values/numbers';
-import { formatUsage, priceListWarning } from '../llm/costReports/format';
+import { formatUsage } from '../llm/costReports/format';
 import { datedTextOf } from '../operations/monitoring/problems/catalog';
 import { type Problem, ProblemFinder } from '../operations/monitoring/problems/finder';
 import { describeBudget } from '../operations/monitoring/problems/limits';
@@ -100,7 +100,7 @@ function toJson(status: Status) {
  * @param before the previous snapshot, used to calculate rates
  */
 function formatStatus(status: Status, before?: Snapshot): string {
-  const { at, sources, today, timeZone } = status.snapshot;
+  const { at, sources, today, timeZone, priceWarnings = [] } = status.snapshot;
   const states = Object.entries(sources).map(([name, source]) =>
     source ? `${name} ${source.ok ? 'ok' : 'UNAVAILABLE'}` : `${name} not configured`,
   );
@@ -108,7 +108,7 @@ function formatStatus(status: Status, before?: Snapshot): string {
     `agent-swarm top  ${at.toISOString()}  ${states.join(', ')}`,
     ...(sources.management?.ok === false ? [sources.management.error] : []),
     ...(today ? [`LLM usage today (${timeZone}): ${formatUsage(today)}`] : []),
-    ...priceListWarning(today),
+    ...priceWarnings,
     ...problemLines(status.problems),
     // Without Redis, neither queues nor rate limits are known.
     ...(sources.redis.ok ? tables(status, before) : []),

@@ -1,4 +1,4 @@
-import { formatUsage, priceListWarning } from '../../llm/costReports/format';
+import { formatUsage } from '../../llm/costReports/format';
 import { UNITS } from '../../llm/rateLimiter/describeLimits';
 import type { Problem } from '../../operations/monitoring/problems/finder';
 import { describeBudget } from '../../operations/monitoring/problems/limits';
@@ -27,7 +27,7 @@ export function usageFindings(
         hint: 'Enter Options > Prices in Rate-Limited Chat Model.',
       });
     } else found.add('ok', 'costs', text);
-    for (const warning of priceListWarning(today)) found.add('warning', 'costs', warning);
+    for (const warning of snapshot.priceWarnings ?? []) found.add('warning', 'costs', warning);
   } else {
     const text = `No LLM request has been metered with the key prefix "${prefix}" in this database.`;
     found.add('warning', 'redis_prefix', text, {

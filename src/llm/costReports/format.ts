@@ -49,15 +49,27 @@ export function formatUsage(usage: UsageReport): string {
   ].join(', ');
 }
 
+const MAX_NAMED_MODELS = 5;
+
 /**
- * Returns a warning line if the cost was calculated from an outdated price list, and an empty array otherwise.
+ * Returns a warning for each outdated price list that has priced one of these models.
  *
  * @param day the date on which the list's age is measured, today by default. For a past period, pass its last day
  */
-export function priceListWarning(usage: UsageReport | undefined, day?: string): string[] {
-  const date = usage?.price_list_date;
+export function priceListWarnings(
+  models: readonly (UsageReport & { readonly model: string })[],
+  day?: string,
+): string[] {
   const at = day === undefined ? undefined : Date.parse(day);
-  return date !== undefined && isPriceListOld(date, at) ? [oldPriceListWarning(date)] : [];
+  const dates = new Set(models.flatMap((usage) => usage.price_list_date ?? []));
+  return [...dates]
+    .filter((date) => isPriceListOld(date, at))
+    .map((date) => {
+      const priced = models.filter((usage) => usage.price_list_date === date);
+      const names = [...new Set(priced.map(({ model }) => model))];
+      const more = names.splice(MAX_NAMED_MODELS).length;
+      return `${oldPriceListWarning(date)} This affects ${formatNames(names)}${more ? ` and ${more} more` : ''}.`;
+    });
 }
 
 export function wordingOfBudgetWait({

@@ -9,7 +9,7 @@ import {
 } from '../spending/history';
 import { addDays, addMonths, dayIn, daysBetween, monthOf, UTC } from '../spending/periods';
 import { type CostPeriod, type DateRange, rangeOf, rangeOfMonth } from './dateRange';
-import { formatNames, priceListWarning } from './format';
+import { formatNames, priceListWarnings } from './format';
 import { type Breakdown, breakdownOf } from './report';
 import { sumTenants } from './tenantSums';
 import { readTimeZones } from './today';
@@ -104,13 +104,13 @@ export async function readCostRange(
 }
 
 /** Returns warnings about a report's accuracy: an outdated price list, unpriced requests and unmetered nodes. */
-export function warningsAbout({ total, to }: RangeReport): string[] {
+export function warningsAbout({ total, models, to }: RangeReport): string[] {
   const count = total?.unpriced_calls;
   const unpriced = `The costs do not include ${count} LLM ${count === 1 ? 'request' : 'requests'} without a known price. Enter Prices in the node that meters them, such as Rate-Limited Chat Model.`;
   const nodes = total?.unmetered_nodes;
   const unmetered = `The costs do not include the requests of unmetered nodes: ${formatNames(nodes ?? [])}.`;
   return [
-    ...priceListWarning(total, to),
+    ...priceListWarnings(models, to),
     ...(count ? [unpriced] : []),
     ...(nodes ? [unmetered] : []),
   ];

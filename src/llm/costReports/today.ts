@@ -3,7 +3,14 @@ import { reportUsed, STORED_FIELDS, type UsageReport } from '../../base/domain/u
 import type { RedisClient } from '../../base/redis/client';
 import { DAYS_KEPT } from '../spending/history';
 import { addDays, dayIn, endOf, monthOf, UTC } from '../spending/periods';
-import { type BudgetUse, fullestFirst, type PeriodBudget, readPeriodBudgets } from './report';
+import { priceListWarnings } from './format';
+import {
+  type BudgetUse,
+  fullestFirst,
+  type PeriodBudget,
+  readCosts,
+  readPeriodBudgets,
+} from './report';
 
 /*
  * Reads current costs and budgets. Each workflow records costs in its own time zone, so "today" and "this month" can
@@ -28,6 +35,11 @@ export async function readToday(
   const fields = STORED_FIELDS.map((name) => `all\n\n${name}`);
   const { usage } = redis.keys.costs(dayIn(timeZone));
   return reportUsed(await redis.ask((client) => client.hmget(usage, ...fields)));
+}
+
+/** Returns the warnings about the models that were priced today from an outdated price list. */
+export async function readPriceWarnings(redis: RedisClient, timeZone = UTC): Promise<string[]> {
+  return priceListWarnings((await readCosts(redis, dayIn(timeZone), 1)).models);
 }
 
 /**

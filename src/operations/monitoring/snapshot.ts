@@ -13,7 +13,12 @@ import {
   splitAt,
   usagesIn,
 } from '../../llm/costReports/report';
-import { readCurrentBudgets, readTimeZones, readToday } from '../../llm/costReports/today';
+import {
+  readCurrentBudgets,
+  readPriceWarnings,
+  readTimeZones,
+  readToday,
+} from '../../llm/costReports/today';
 import type { StoredUsage, UsageReport } from '../../base/domain/usage';
 import { type QueueHold, readHolds } from '../../engine/queues/queueHolds';
 import { readQueueSnapshots } from '../../base/rabbitmq/brokerState';
@@ -196,6 +201,8 @@ export interface Snapshot {
   readonly timeZone?: string | undefined;
   /** What LLM requests cost today. Absent before the first request. */
   readonly today?: UsageReport | undefined;
+  /** Names the models that were priced today from an outdated price list. */
+  readonly priceWarnings?: readonly string[] | undefined;
   /** The current daily and monthly budgets that are exhausted or nearly exhausted. */
   readonly budgets: readonly BudgetUse[];
   /** The `MAX_LISTED_BUDGETS` current budgets that are closest to their limits, however little they have spent. */
@@ -444,6 +451,7 @@ async function readRedis(
     missingInternals: await readMissingInternals(redis),
     timeZone,
     today: await readToday(redis, timeZone),
+    priceWarnings: await readPriceWarnings(redis, timeZone),
   };
 }
 

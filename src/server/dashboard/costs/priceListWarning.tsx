@@ -1,14 +1,8 @@
 import type { FC } from 'hono/jsx';
 
-import type { UsageReport } from '../../../base/domain/usage';
-import { priceListWarning } from '../../../llm/costReports/format';
+import type { Snapshot } from '../../../operations/monitoring/snapshot';
 import { Note } from '../ui/cards';
 
-/** Shows a warning if the costs were calculated from an outdated price list. */
-export const PriceListWarning: FC<{ usage: UsageReport | undefined; day?: string }> = ({
-  usage,
-  day,
-}) => {
-  const [warning] = priceListWarning(usage, day);
-  return warning ? <Note>{warning}</Note> : null;
-};
+/** Shows a warning if one of today's models was priced from an outdated price list. */
+export const PriceListWarning: FC<{ snapshot: Snapshot }> = ({ snapshot: { priceWarnings } }) =>
+  priceWarnings?.length ? <Note>{priceWarnings.join(' ')}</Note> : null;

@@ -27,14 +27,14 @@ export function overviewRoutes(app: App, dashboard: Dashboard): void {
     const hours = hoursOf(context.req.query());
     const status = await dashboard.watcher.status();
     const { mayReadInput } = dashboard.viewOf(context);
-    const { at, sources, today } = status.snapshot;
+    const { at, sources } = status.snapshot;
     const figures = sources.redis.ok && (
       <>
         <Totals status={status} />
         {status.runningSwarms ? await readRunningSwarms(dashboard, mayReadInput) : undefined}
         {await dashboard.withRedis((redis) => readCharts(redis, status, hours))}
         <Queues status={status} />
-        <PriceListWarning usage={today} />
+        <PriceListWarning snapshot={status.snapshot} />
       </>
     );
     return await dashboard.render(context, {

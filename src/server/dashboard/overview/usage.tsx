@@ -72,7 +72,7 @@ async function readFigures(
         {minutes && <RequestChart rateLimit={charted} minutes={minutes} />}
       </div>
       {charted && <RateLimitTable rateLimits={rateLimits} />}
-      <PriceListWarning usage={today} />
+      <PriceListWarning snapshot={snapshot} />
     </>
   );
 }

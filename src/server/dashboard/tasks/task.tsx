@@ -8,7 +8,6 @@ import { retryObstacle, RETRY_VERDICTS } from '../../../engine/tasks/lifecycle/r
 import { formatProgress } from '../../../engine/tasks/records/taskProgress';
 import { REPLAYED, shownState } from '../../../engine/tasks/lookup/replayed';
 import { WAITS } from '../../../engine/tasks/records/status';
-import { PriceListWarning } from '../costs/priceListWarning';
 import { ReplayOrDiscard } from '../deadLetters/list';
 import { REFRESH_MS, type Screen } from '../frame';
 import { PauseRow } from '../problemList';
@@ -82,7 +81,6 @@ export function taskScreen(task: TaskDetails): Screen {
         </div>
         <div class="stack start">
           <Usage {...report} />
-          <PriceListWarning usage={report.swarm_usage ?? report.usage} />
           <Details {...task} />
           {swarm && <SwarmCard {...swarm} />}
         </div>

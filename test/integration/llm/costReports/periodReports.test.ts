@@ -86,7 +86,7 @@ test("Cost: Get resolves Today in the workflow's time zone in node version 3, an
 
 test('Cost: Get warns about an outdated price list, and about a period with no recorded requests', async () => {
   expect((await get({ day: 'today' })).hints).toEqual([
-    expect.stringContaining(`price list dated ${listDate}`),
+    expect.stringMatching(`price list dated ${listDate}.* This affects "gpt-5-mini"\\.$`),
   ]);
   const { hints } = await get({ period: 'month', month: addMonths(lastMonth, -2) });
   expect(hints).toEqual([expect.stringContaining('No LLM requests were recorded from')]);
@@ -96,7 +96,9 @@ test('the "top" command and the dashboard show today\'s costs in the workflows\'
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
   expect(out).toContain(`LLM usage today (${timeZone}): cost $0.90`);
   expect(out).toContain(`The price list dated ${listDate} is more than`);
+  expect(out).toContain('This affects "gpt-5-mini".');
   const { read } = await openDashboard();
+  expect(await read('')).toMatch(/This affects \S*gpt-5-mini/);
   const day = await read('costs?day=today');
   expect(day).toContain(`Costs ${today} (${timeZone})`);
   for (const period of ['day', 'month']) expect(day).toContain(`per ${period} (${timeZone})`);

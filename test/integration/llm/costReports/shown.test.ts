@@ -62,13 +62,10 @@ test('LLM usage is reported for each child task, and as a total for the group', 
   expect(dead.usage).toEqual(usageOf(3));
   const told =
     'cost $0.0075, 3 requests, 2,700 input tokens, 300 output tokens, price list dated 2025-01-15';
-  const warning = 'The price list dated 2025-01-15 is more than';
   const servers = ['--rabbitmq', world.vhostUrl];
   const shown = await runCli(['dead-letters', 'show', CHILDREN, dead.id, ...servers]);
-  expect(shown.out).toContain(`usage        ${told}\nwarning      ${warning}`);
-  expect((await runCli(['task', dead.key ?? '', ...redisOf(world)])).out).toContain(
-    `  ${told}\n  ${warning}`,
-  );
+  expect(shown.out).toContain(`usage        ${told}\n`);
+  expect((await runCli(['task', dead.key ?? '', ...redisOf(world)])).out).toContain(`  ${told}\n`);
 
   const none = await runCli(['task', 'master', '--queue', PARENTS, '--json', ...redisOf(world)]);
   expect(none.out).not.toContain('"cost_usd": null');
