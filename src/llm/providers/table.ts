@@ -290,11 +290,14 @@ export const PROVIDERS: readonly Provider[] = [
   media('atlascloud', ['api.atlascloud.ai'], /^\/api\/v1\/model\/(generate\w+)$/),
   media('bfl', ['api.bfl.ai', 'api.*.bfl.ai'], /^\/v1\/(flux[^/]*)$/),
   media('deepgram', ['api.deepgram.com', 'api.eu.deepgram.com'], /^\/v1\/(listen|speak|read)$/),
-  media(
-    'elevenlabs',
-    ['api.elevenlabs.io', 'api.*.elevenlabs.io'],
-    /^\/v1\/(?:((?:text|speech)-to-\w+|sound-generation|audio-isolation)|(music|dubbing)$)/,
-  ),
+  {
+    ...media(
+      'elevenlabs',
+      ['api.elevenlabs.io', 'api.*.elevenlabs.io'],
+      /^\/v1\/(?:((?:text|speech)-to-\w+|sound-generation|audio-isolation)|(music|dubbing)$)/,
+    ),
+    priceList: 'elevenlabs',
+  },
   media('fal', ['fal.run', 'queue.fal.run'], /^\/(?!.*\/requests\/)(.+)$/),
   media('heygen', ['api.heygen.com'], /^\/v\d\/(\w+)\/(?:[^/]+\/)?generate$/),
   media(
