@@ -38,7 +38,6 @@ const namesOf = (host: TestHost) => itemsOf(host).map(({ ref, task_id }) => ref 
 const continueInEditor = (redis: internals.RedisClient, run: ListEntry) =>
   internals.continueList(redis, {
     ...run,
-    isScheduled: false,
     readState: async ({ executions }) => (executions.includes('104') ? 'live' : 'failed'),
     isCurrent: async (worker) => worker === WORKER,
   });
