@@ -3,7 +3,7 @@ const { AGENT_SWARM_GATE: isGate, AGENT_SWARM_TEST_BROKER: broker } = process.en
 const queueFiles = process.env.AGENT_SWARM_TEST_MODE === 'single' ? [] : ['queue'];
 
 /** The libraries that ship only as ES modules. Jest converts them to CommonJS, as it does our own files. */
-const ES_MODULES = '(?:commander|fast-check|hono)';
+const ES_MODULES = '(?:commander|fast-check|hono|stream-chain|stream-json)';
 
 const support = (file) => `<rootDir>/test/support/jest/${file}`;
 const servers = (name) => ({
