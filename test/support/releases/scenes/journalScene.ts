@@ -122,7 +122,7 @@ async function leaveAttempts(stage: Stage): Promise<void> {
       token: execution.token,
       secret: SECRET,
       head: { rule: 'last_write', execution: taskId, content: undefined },
-      keepsFiles: { store, open: (field) => fileOf(`the receipt of ${taskId}`, { field }) },
+      keepsFiles: { store, open: () => fileOf(`the receipt of ${taskId}`, { field: RECEIPT_ID }) },
     });
     addStep(journal, 'Mail', 'write', { result: MAIL, files: [RECEIPT_ID] });
     await journal.save('claim');

@@ -12,6 +12,7 @@ import { n8nRuns } from '../../../../nodes/lib/executions/runHost';
 const endOf = (saved: object | undefined, settings: IWorkflowSettings) => {
   const context = {
     getNode: () => ({ typeVersion: 5 }),
+    getWorkflow: () => ({ id: 'worker' }),
     getWorkflowSettings: () => settings,
     additionalData: { getRunExecutionData: () => Promise.resolve(saved as IRunExecutionData) },
   };

@@ -14,6 +14,9 @@ import {
   readFlagField,
   shortCut,
 } from '../../../../../nodes/lib/forms/parameters';
+import { enableExpressions } from '../../../../support/nodes/expressions';
+
+beforeAll(enableExpressions);
 
 /**
  * Creates `Parameters` on a mock node context. `evaluate` replaces n8n's expression engine, and `asked` records each
