@@ -20,6 +20,7 @@ import { wrapMethod } from '../n8nInternals/access/wrapMethod';
 import { errorInResponse } from '../n8nInternals/runningExecution/failedRequests';
 import {
   type HelperCall,
+  interceptPagination,
   interceptRequests,
   urlOf,
   wantsFullResponse,
@@ -58,10 +59,14 @@ const inRequest = new AsyncLocalStorage<Step>();
 /** The end of a path at which a node fetches a token, which may have expired by the next attempt. */
 const LOGIN_PATH = /\/(?:token|login|auth\w*)$/;
 
+/** The end of a path at which the Matrix node sends a message under a new random transaction ID. */
+const TRANSACTION_ID = /(?<=\/send\/m\.room\.message)\/[^/]*$/;
+
 /** Names a request by its method, host and path, and by how many such requests its item has made. */
 function nameOf(options: Fields, counts: Map<string, number>): string {
   const url = urlOf(options);
-  const target = sha256(`${String(options.method)} ${url?.origin}${url?.pathname}`).slice(0, 12);
+  const path = url?.pathname.replace(TRANSACTION_ID, '');
+  const target = sha256(`${String(options.method)} ${url?.origin}${path}`).slice(0, 12);
   counts.set(target, (counts.get(target) ?? 0) + 1);
   return `${counts.get(target)} ${target}`;
 }
@@ -104,6 +109,7 @@ export class ItemRequests {
     });
     // Metering must not see a request that gets a recorded response, or it would book that request again.
     interceptRequests(this.context, (call) => this.request(call), { isOutermost: true });
+    if (isWrite(this.step.effect)) interceptPagination(this.context, (call) => this.request(call));
     try {
       return await run();
     } finally {
@@ -137,7 +143,9 @@ export class ItemRequests {
     attempt.journal.steps.drop(earlier);
   }
 
-  private async request(call: HelperCall): Promise<unknown> {
+  private async request(
+    call: Pick<HelperCall, 'options' | 'itemIndex' | 'send'>,
+  ): Promise<unknown> {
     const { options, itemIndex } = call;
     const url = urlOf(options);
     const isLogin = !this.isOnePerItem && LOGIN_PATH.test(url?.pathname ?? '');

@@ -18,6 +18,8 @@ export interface StoredResponse {
   readonly bytes?: string | undefined;
   /** Set if the body was a stream: what n8n has noted on it, such as the file name. */
   readonly stream?: Fields | undefined;
+  /** Set instead of the other fields if the helper has fetched several pages. */
+  readonly pages?: readonly StoredResponse[];
 }
 
 /**
@@ -28,11 +30,17 @@ export async function storeResponse(
   response: unknown,
   isFull: boolean,
 ): Promise<{ readonly response: unknown; readonly stored: StoredResponse | undefined }> {
-  const { headers, statusCode, statusMessage, body } = isFull
+  if (isFull && Array.isArray(response)) {
+    const all = await Promise.all(response.map((page) => storeResponse(page, true)));
+    const pages = all.flatMap(({ stored }) => stored ?? []);
+    return { response, stored: pages.length === all.length ? { pages } : undefined };
+  }
+  // Pagination sets `__bodyResolved` once it has read a stream.
+  const { headers, statusCode, statusMessage, __bodyResolved, body } = isFull
     ? fieldsIn(response)
     : ({ body: response } as Fields);
   const head = isFull
-    ? { headers: { ...fieldsIn(headers) }, statusCode, statusMessage }
+    ? { headers: { ...fieldsIn(headers) }, statusCode, statusMessage, __bodyResolved }
     : undefined;
   if (isStream(body)) {
     const { contentType, contentDisposition, encoding } = fieldsIn(body);
@@ -55,7 +63,8 @@ export async function storeResponse(
   };
 }
 
-export function restoreResponse({ head, json, bytes, stream }: StoredResponse): unknown {
+export function restoreResponse({ head, json, bytes, stream, pages }: StoredResponse): unknown {
+  if (pages) return pages.map(restoreResponse);
   let body: unknown = json === undefined ? undefined : JSON.parse(json);
   if (bytes !== undefined) body = Buffer.from(bytes, 'base64');
   if (stream) {

@@ -121,6 +121,20 @@ function wrapHelpers(context: Context, chain: readonly Interceptor[]): boolean {
   );
 }
 
+/** Calls `intercept` once for all the pages that HTTP Request fetches for an item. `send` returns their full responses. */
+export function interceptPagination(
+  context: Context,
+  intercept: (call: Omit<HelperCall, 'credentialType' | 'readCredential'>) => Promise<unknown>,
+): void {
+  wrapMethod(context.helpers, 'requestWithAuthenticationPaginated', ([options, index], send) =>
+    intercept({
+      options: fieldsIn(options),
+      itemIndex: index as number,
+      send: send as HelperCall['send'],
+    }),
+  );
+}
+
 /** Calls `ended` after each call of a tool that records its own runs with `addOutputData`. */
 export function afterToolCall(context: ISupplyDataFunctions, ended: () => void): void {
   wrapMethod(context, 'addOutputData', (_given, original) => {

@@ -23,12 +23,13 @@ const telegram = ({ url }: Pick<Shop, 'url'>, accessToken = 'test') =>
     { accessToken, baseUrl: url },
   );
 
-/** Starts a Telegram server that refuses the first message with the text `refused`. */
+/** Starts a Telegram or Matrix server that refuses the first message with the text `refused`. */
 async function chat(refused: string, status: number) {
   const texts: string[] = [];
   let hasRefused = false;
   const { url } = await service((_path, _count, body) => {
-    const { text } = JSON.parse(body) as { text: string };
+    const message = JSON.parse(body) as { text?: string; body: string };
+    const text = message.text ?? message.body;
     if (text === refused && !hasRefused) return ((hasRefused = true), [status, { ok: false }]);
     texts.push(text);
     return [200, { ok: true, charged: text }];
@@ -39,6 +40,15 @@ async function chat(refused: string, status: number) {
 const NODES: Record<string, (service: Shop) => Part | Promise<Part>> = {
   'a POST with the row in its path': ({ ask }) => ask('Charge', 'POST', ROW_IN_PATH),
   'a POST with the time in its query': ({ post }) => post('pay?at={{ Date.now() }}'),
+  'a POST with pagination': ({ post }) => {
+    const part = post('pay');
+    const pagination = {
+      parameters: { parameters: [{ type: 'qs', name: 'page', value: '={{ $pageCount }}' }] },
+      paginationCompleteWhen: 'other',
+      completeExpression: '={{ $response.statusCode === 200 }}',
+    };
+    return { ...part, parameters: { ...part.parameters, options: { pagination: { pagination } } } };
+  },
   'a GET': ({ ask }) => ask('Charge', 'GET', ROW_IN_PATH),
   'a GET with the row in its query': ({ ask }) => ask('Charge', 'GET', `pay?row={{ ${ROW} }}`),
   'a declarative node': ({ url }) =>
@@ -92,6 +102,17 @@ test.concurrent('the equal items of an app node get their own responses', async 
   const server = await chat('b', 503);
   const part = await telegram(server);
   const task = await run('app', (made) => appendAll(made, ...equalItems(), part, pairs()));
+  expect([task.state, server.texts, task.result]).toEqual(['done', ROWS, PAIRED]);
+});
+
+test.concurrent('a Matrix message is kept although its path has a random ID', async () => {
+  const server = await chat('b', 503);
+  const part = await withCredential(
+    core('Charge', 'matrix', 1, { roomId: 'room', text: `={{ ${ROW} }}` }),
+    'matrixApi',
+    { accessToken: 'test', homeserverUrl: server.url },
+  );
+  const task = await run('matrix', (made) => appendAll(made, ...equalItems(), part, pairs()));
   expect([task.state, server.texts, task.result]).toEqual(['done', ROWS, PAIRED]);
 });
 
