@@ -87,8 +87,11 @@ export async function findEarlierSteps(
     addSavedSteps(steps, saved, workflow);
     const since = all.slice(all.indexOf(previous));
     // If a worker is killed, n8n saves its execution as failed but without its node runs. Ignore such a record.
-    if (saved.hasRuns && steps.size > 0)
-      return { found: { ...saved, steps, previous, since }, gap };
+    if (!saved.hasRuns || steps.size === 0) continue;
+    // After a crash that follows a wait, the record can still be that of the wait, and only the journal shows the crash.
+    const isCutOff = steps.get(steps.last)?.state === 'started' && !saved.record.resultData.error;
+    const { cutOffBy = isCutOff ? 'crash' : undefined } = previous;
+    return { found: { ...saved, steps, previous: { ...previous, cutOffBy }, since }, gap };
   }
   if (!journaled) return { found: problem ?? 'no_record', gap: gap ?? 'missing' };
   const { cutOffBy = content?.isClosed || waits ? undefined : 'crash' } = journaled.previous;

@@ -126,3 +126,14 @@ describe.each(['post', 'get', 'message', 'mail'] as const)('equal items of a %s 
     },
   );
 });
+
+test('a write that a crash cuts off after a wait keeps its generated key, although an earlier call has failed', async () => {
+  const body = [{ kind: 'key' }, { kind: 'wait' }] as const;
+  const call = { kind: 'call', mode: 'once', body, onError: 'continues' } as const;
+  const { record } = await disturb(
+    { items: 3, blocks: [{ kind: 'loop', size: 1, body: [call] }] },
+    [['crash_after', 'node', /^item2 .* Post\d+$/]],
+    { prunes: false, isWorker: true },
+  );
+  expect(JSON.parse(record.start ?? '')).toMatchObject({ reason: 'crash' });
+});
