@@ -8,6 +8,7 @@ import {
   workerData,
 } from 'node:worker_threads';
 
+import { messageOf } from '../../base/core/errors';
 import type { BrokerSettings, RedisSettings } from '../../base/domain/settings';
 import { Intake } from './intake';
 import type { IntakeSettings } from './intakeSettings';
@@ -56,7 +57,7 @@ export class LargeRequests {
 
   private start(): Worker {
     const thread = new Worker(__filename, { workerData: this.settings });
-    thread.on('error', ({ message }) => this.log(message));
+    thread.on('error', (error) => this.log(messageOf(error)));
     thread.once('exit', () => (this.thread = undefined));
     return thread;
   }
