@@ -83,7 +83,10 @@ test.each([
       [receipt, receipt],
       ['the order'],
     ]);
-    await passRetention(world, 2 * 3_600_000);
-    await eventually(async () => expect(await stored('package')).toBe(0));
+    // The trigger releases the task's file only after it has recorded the task as done.
+    await eventually(async () => {
+      await passRetention(world, 2 * 3_600_000);
+      expect(await stored('package')).toBe(0);
+    });
   },
 );
