@@ -67,6 +67,7 @@ test('stays at 10 for a model that reports no limit, and grows once Model Limits
   const flow = await worker('silent', build, { trigger: AUTOMATIC });
   await sendAll(flow, 20);
   await reaches('silent', { kind: 'no_limits', name: expect.stringContaining('silent-1') });
+  await eventually(() => expect(first.seen.now).toBe(10));
   await first.finish(20);
   expect(first.seen.most).toBe(10);
 
