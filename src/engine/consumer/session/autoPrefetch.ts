@@ -177,10 +177,12 @@ export class AutoPrefetch {
         const next = this.options.isOutage()
           ? 1
           : Math.max(target - others, Math.min(current, target));
-        if (next === current || signal.aborted) return;
-        // Update the concurrency limit before the prefetch, so that any extra deliveries can start at once.
+        if ((next === current && target === this.target) || signal.aborted) return;
+        // Update the concurrency limit first, so that any extra deliveries can start at once. It can rise although the
+        // channel's prefetch stays, if running tasks make up the difference.
         this.setTarget(target);
         slots.tick();
+        if (next === current) return;
         // `resize` raises the prefetch by adding a RabbitMQ consumer. On a queue with `x-single-active-consumer`, a
         // second consumer receives nothing. So when raising the prefetch from 1, as after an outage, cancel the
         // existing consumer first.

@@ -124,6 +124,21 @@ test.each<[kind: string, Partial<World>, floor: number]>([
   expect(await after(90)).toBe(99);
 });
 
+test.each<[kind: string, Partial<World>]>([
+  ['cpu', { strain: 'cpu' }],
+  ['memory', { strain: 'memory' }],
+  ['budget', { pressures: [{ kind: 'budget', name: 'Max Cost', count: 1 }] }],
+  ['refusals', { pressures: [{ kind: 'refusals', name: 'Mail', count: 30 }] }],
+])('the prefetch recovers from brief pressure (%s) while no task ends', async (_kind, pressure) => {
+  const { world, prefetch, after } = await start({ bounds: { slots: SLOTS } });
+  expect(await after(20)).toBe(16);
+  Object.assign(world, { running: 16, ...pressure });
+  expect(await after(2)).toBeLessThan(16);
+  Object.assign(world, { strain: undefined, pressures: [] });
+  await after(90);
+  expect(prefetch.bottleneck).toMatchObject({ kind: 'slots', prefetch: 16 });
+});
+
 test('a busy process keeps its prefetch, because more tasks would not finish sooner', async () => {
   const { world, prefetch, after } = await start();
   const before = await after(5);
