@@ -178,8 +178,8 @@ export class AutoPrefetch {
           ? 1
           : Math.max(target - others, Math.min(current, target));
         if ((next === current && target === this.target) || signal.aborted) return;
-        // Update the concurrency limit first, so that any extra deliveries can start at once. It can rise although the
-        // channel's prefetch stays, if running tasks make up the difference.
+        // Set the concurrency limit before resizing, so that extra deliveries start at once. Set it even if the channel
+        // keeps its prefetch: otherwise a lowered limit could not rise again until one of the running tasks ends.
         this.setTarget(target);
         slots.tick();
         if (next === current) return;
